@@ -1,5 +1,8 @@
-//! `cargo xtask dist`: builds the release files from this checkout: a static program for any Linux, an archive and a
-//! Debian package that contain it, and the checksums of both.
+//! `cargo xtask dist`: builds the release files from this checkout: a static program for any Linux; an archive, a Debian
+//! package and the content of an image, each with the documents; and checksums.
+//!
+//! With the same compilers one commit always gives the same bytes, so no path, time, user or umask of this machine may get
+//! into them (<https://reproducible-builds.org/docs/>).
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -14,14 +17,39 @@ use crate::repository_root;
 
 const NAME: &str = "zk2kraft";
 
-/// Files in `zk2kraft/package`, and their paths in the Debian package.
-const INSTALLED: [(&str, &str); 5] = [
-    ("zk2kraft@.service", "usr/lib/systemd/system/zk2kraft@.service"),
-    ("sysusers.conf", "usr/lib/sysusers.d/zk2kraft.conf"),
-    ("example.conf", "usr/share/doc/zk2kraft/example.conf"),
-    ("monitoring/alerts.yml", "usr/share/doc/zk2kraft/alerts.yml"),
-    ("monitoring/dashboard.json", "usr/share/doc/zk2kraft/dashboard.json"),
+/// Where the documents are installed. `zk2kraft --help` names this folder.
+const DOCUMENTS_AT: &str = "usr/share/doc/zk2kraft";
+
+/// The documents, and what they link to. They keep their paths, so that the links work, and so do messages such as "see
+/// docs/kerberos.md".
+const DOCUMENTS: [&str; 8] = [
+    "README.md",
+    "ARCHITECTURE.md",
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "LICENSE",
+    "docs",
+    "zk2kraft/examples",
+    "zk2kraft/package",
 ];
+
+/// Files of the repository that only the Debian package has, and their paths in it.
+const INSTALLED: [(&str, &str); 5] = [
+    ("zk2kraft/package/zk2kraft@.service", "usr/lib/systemd/system/zk2kraft@.service"),
+    ("zk2kraft/package/sysusers.conf", "usr/lib/sysusers.d/zk2kraft.conf"),
+    ("zk2kraft/package/example.conf", "usr/share/doc/zk2kraft/example.conf"),
+    ("zk2kraft/package/postinst", "DEBIAN/postinst"),
+    ("LICENSE", "usr/share/doc/zk2kraft/copyright"),
+];
+
+/// What the program prints about itself: its arguments, and the file.
+const PRINTED: [(&[&str], &str); 4] = [
+    (&["manual"], MANUAL),
+    (&["completions", "bash"], "usr/share/bash-completion/completions/zk2kraft"),
+    (&["completions", "zsh"], "usr/share/zsh/vendor-completions/_zk2kraft"),
+    (&["completions", "fish"], "usr/share/fish/vendor_completions.d/zk2kraft.fish"),
+];
+const MANUAL: &str = "usr/share/man/man1/zk2kraft.1";
 
 /// A supported processor architecture.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,9 +80,9 @@ pub(crate) fn run() -> anyhow::Result<Outcome> {
     let here = Architecture::here()?;
     let target = here.target();
     get_ready(&target)?;
+    let time = source_date()?;
     note(format_args!("building {NAME} for {target}"));
-    done(cargo().args(["build", "--release", "--locked", "--package", NAME, "--target", &target]), "cargo build")?;
-    let program = target_folder().join(&target).join("release").join(NAME);
+    let program = build(&target)?;
     let version = said(command(&program).arg("--version"), "the program")?;
     let version =
         version.trim().strip_prefix(NAME).context("the program does not print its version")?.trim().to_owned();
@@ -63,10 +91,8 @@ pub(crate) fn run() -> anyhow::Result<Outcome> {
     if folder.exists() {
         fs::remove_dir_all(&folder).context("the previous one can't be removed")?;
     }
-    let archive = archive(&program, &folder, &format!("{NAME}-{version}-{target}"))?;
-    let package = package(&folder, &version, here)?;
-    let sums = said(command("sha256sum").args([&archive, &package]).current_dir(&folder), "sha256sum")?;
-    fs::write(folder.join("SHA256SUMS"), sums).context("the checksums can't be written")?;
+    let release = Release { program: &program, version: &version, architecture: here, time };
+    let [archive, package] = release.pack(&folder)?;
     let size = fs::metadata(&program).context("the program is gone")?.len();
     Ok(Outcome::default()
         .say(format!("in {}:", folder.display()))
@@ -90,67 +116,116 @@ fn get_ready(target: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Puts the archive's files into `folder`, and packs them. Returns the archive's name.
-fn archive(program: &Path, folder: &Path, name: &str) -> anyhow::Result<String> {
-    fs::create_dir_all(folder)?;
-    copy(program, &folder.join(NAME), 0o755)?;
-    copy(&packaged("Dockerfile"), &folder.join("Dockerfile"), 0o644)?;
-    let inner = folder.join(name);
-    copy(program, &inner.join(NAME), 0o755)?;
-    let manual = said(command(program).arg("manual"), "the manual")?;
-    fs::write(inner.join("zk2kraft.1"), &manual)?;
-    for (shell, file) in [("bash", "zk2kraft.bash"), ("zsh", "_zk2kraft"), ("fish", "zk2kraft.fish")] {
-        fs::write(inner.join(file), said(command(program).args(["completions", shell]), "completions")?)?;
-    }
-    for file in ["LICENSE", "README.md", "CHANGELOG.md"] {
-        copy(&repository_root().join(file), &inner.join(file), 0o644)?;
-    }
-    let archive = format!("{name}.tar.gz");
-    done(command("tar").args(["--owner=0", "--group=0", "-czf", &archive, name]).current_dir(folder), "tar")?;
-    Ok(archive)
+/// The time of all files, in seconds since 1970: `SOURCE_DATE_EPOCH`, or the time of the last commit.
+fn source_date() -> anyhow::Result<u64> {
+    let seconds = match std::env::var("SOURCE_DATE_EPOCH") {
+        Ok(seconds) => seconds,
+        Err(_) => said(command("git").args(["log", "-1", "--no-show-signature", "--format=%ct"]), "git log")
+            .context("the time of the last commit is unknown; outside a clone set SOURCE_DATE_EPOCH")?,
+    };
+    seconds.trim().parse().context("SOURCE_DATE_EPOCH must be a number of seconds since 1970")
 }
 
-/// Builds the Debian package from the files in `folder`. Returns its name.
-fn package(folder: &Path, version: &str, architecture: Architecture) -> anyhow::Result<String> {
-    let root = folder.join("deb");
-    let inner = fs::read_dir(folder)?.flatten().map(|entry| entry.path()).find(|path| path.join("zk2kraft.1").exists());
-    let inner = inner.context("the archive's content is gone")?;
-    for (from, to, mode) in [
-        (NAME, "usr/bin/zk2kraft", 0o755),
-        ("zk2kraft.1", "usr/share/man/man1/zk2kraft.1", 0o644),
-        ("zk2kraft.bash", "usr/share/bash-completion/completions/zk2kraft", 0o644),
-        ("_zk2kraft", "usr/share/zsh/vendor-completions/_zk2kraft", 0o644),
-        ("zk2kraft.fish", "usr/share/fish/vendor_completions.d/zk2kraft.fish", 0o644),
-        ("LICENSE", "usr/share/doc/zk2kraft/copyright", 0o644),
-    ] {
-        copy(&inner.join(from), &root.join(to), mode)?;
-    }
-    done(command("gzip").args(["-9n"]).arg(root.join("usr/share/man/man1/zk2kraft.1")), "gzip")?;
-    for (from, to) in INSTALLED {
-        copy(&packaged(from), &root.join(to), 0o644)?;
-    }
-    fs::create_dir_all(root.join("etc/zk2kraft"))?;
-    copy(&packaged("postinst"), &root.join("DEBIAN/postinst"), 0o755)?;
-    let control = fs::read_to_string(packaged("control")).context("the package's description can't be read")?;
-    let control = control.replace("@VERSION@", version).replace("@ARCHITECTURE@", architecture.debian);
-    fs::write(root.join("DEBIAN/control"), control)?;
-    let name = format!("{NAME}_{version}_{}.deb", architecture.debian);
-    done(command("dpkg-deb").args(["--root-owner-group", "--build", "deb", &name]).current_dir(folder), "dpkg-deb")?;
-    fs::remove_dir_all(root)?;
-    fs::remove_dir_all(inner)?;
-    Ok(name)
+/// Builds the program, and returns its path.
+fn build(target: &str) -> anyhow::Result<PathBuf> {
+    let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
+    let home = home.or_else(|| Some(std::env::home_dir()?.join(".cargo"))).context("cargo's home is unknown")?;
+    // Messages of panics and of the log contain the paths of source files.
+    let renamed = [format!("{}=/cargo", home.display()), format!("{}=/target", target_folder().display())];
+    let flags = |flag: &str, separator: &str| renamed.each_ref().map(|paths| format!("{flag}={paths}")).join(separator);
+    let mut build = cargo();
+    build.args(["build", "--release", "--locked", "--package", NAME, "--target", target]);
+    build.env("CARGO_ENCODED_RUSTFLAGS", flags("--remap-path-prefix", "\x1f"));
+    build.env("CFLAGS", flags("-ffile-prefix-map", " ")).env("CARGO_INCREMENTAL", "0");
+    done(&mut build, "cargo build")?;
+    Ok(target_folder().join(target).join("release").join(NAME))
 }
 
-fn packaged(file: &str) -> PathBuf {
-    repository_root().join("zk2kraft/package").join(file)
+/// A program that is ready to be packed.
+struct Release<'a> {
+    program: &'a Path,
+    version: &'a str,
+    architecture: Architecture,
+    /// The time of all files, in seconds since 1970.
+    time: u64,
 }
 
-fn copy(from: &Path, to: &Path, mode: u32) -> anyhow::Result<()> {
-    if let Some(folder) = to.parent() {
-        fs::create_dir_all(folder)?;
+impl Release<'_> {
+    /// Writes all release files into `folder`. Returns the names of the archive and of the Debian package.
+    fn pack(&self, folder: &Path) -> anyhow::Result<[String; 2]> {
+        let image = folder.join("image");
+        self.install(&image)?;
+        self.level(&image)?;
+        // `rehearse` and `report` need a temporary folder, whichever user runs the container.
+        fs::create_dir(image.join("tmp"))?;
+        fs::set_permissions(image.join("tmp"), fs::Permissions::from_mode(0o1777))?;
+        copy(&repository_root().join("zk2kraft/package/Dockerfile"), &folder.join("Dockerfile"))?;
+        let names = [self.archive(folder)?, self.package(folder)?];
+        let sums = said(command("sha256sum").args(&names).current_dir(folder), "sha256sum")?;
+        fs::write(folder.join("SHA256SUMS"), sums).context("the checksums can't be written")?;
+        Ok(names)
     }
-    fs::copy(from, to).with_context(|| format!("{} can't be copied", from.display()))?;
-    Ok(fs::set_permissions(to, fs::Permissions::from_mode(mode))?)
+
+    /// Puts the program and its documents below `root`.
+    fn install(&self, root: &Path) -> anyhow::Result<()> {
+        copy(self.program, &root.join("usr/bin").join(NAME))?;
+        for name in DOCUMENTS {
+            copy(&repository_root().join(name), &root.join(DOCUMENTS_AT).join(name))?;
+        }
+        for (arguments, file) in PRINTED {
+            fs::write(in_a_folder(&root.join(file))?, said(command(self.program).args(arguments), "the program")?)?;
+        }
+        done(command("gzip").arg("-9n").arg(root.join(MANUAL)), "gzip")
+    }
+
+    /// Gives all files below `root` the same time, and permissions that don't depend on the umask.
+    fn level(&self, root: &Path) -> anyhow::Result<()> {
+        done(command("chmod").args(["-R", "u=rwX,go=rX,a-s"]).arg(root), "chmod")?;
+        let time = format!("--date=@{}", self.time);
+        done(command("find").arg(root).args(["-exec", "touch", &time, "{}", "+"]), "touch")
+    }
+
+    /// Packs `usr` of the image, to be unpacked into `/usr/local`, for example.
+    fn archive(&self, folder: &Path) -> anyhow::Result<String> {
+        let name = format!("{NAME}-{}-{}", self.version, self.architecture.target());
+        let archive = format!("{name}.tar.gz");
+        let mut tar = command("tar");
+        tar.args(["--create", "--file", &archive, "--use-compress-program=gzip -n", "--format=gnu", "--sort=name"]);
+        tar.args(["--owner=0", "--group=0", "--numeric-owner", &format!("--transform=s/^usr/{name}/")]);
+        done(tar.args(["--directory=image", "usr"]).current_dir(folder), "tar")?;
+        Ok(archive)
+    }
+
+    fn package(&self, folder: &Path) -> anyhow::Result<String> {
+        let Self { version, architecture: Architecture { debian, .. }, time, .. } = self;
+        let root = folder.join("deb");
+        self.install(&root)?;
+        for (from, to) in INSTALLED {
+            copy(&repository_root().join(from), &root.join(to))?;
+        }
+        fs::create_dir_all(root.join("etc/zk2kraft"))?;
+        let control = fs::read_to_string(repository_root().join("zk2kraft/package/control"));
+        let control = control.context("the package's description can't be read")?;
+        fs::write(root.join("DEBIAN/control"), control.replace("@VERSION@", version).replace("@ARCHITECTURE@", debian))?;
+        self.level(&root)?;
+        let name = format!("{NAME}_{version}_{debian}.deb");
+        let mut dpkg = command("dpkg-deb");
+        // Old releases of Debian can't unpack zstd, which is the default of Ubuntu.
+        dpkg.args(["--root-owner-group", "-Zgzip", "--build", "deb", &name]);
+        done(dpkg.env("SOURCE_DATE_EPOCH", time.to_string()).current_dir(folder), "dpkg-deb")?;
+        fs::remove_dir_all(root)?;
+        Ok(name)
+    }
+}
+
+/// Creates the folder of a file.
+fn in_a_folder(file: &Path) -> std::io::Result<&Path> {
+    file.parent().map_or(Ok(()), fs::create_dir_all).map(|()| file)
+}
+
+/// Copies a file, or a folder with all that is in it.
+fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
+    done(command("cp").arg("-R").arg(from).arg(in_a_folder(to)?), "cp")
 }
 
 /// Runs a command that must succeed.
@@ -165,4 +240,28 @@ fn said(command: &mut Command, name: &str) -> anyhow::Result<String> {
     let output = command.output().with_context(|| format!("{name} can't be run"))?;
     ensure!(output.status.success(), "{name} failed: {}", String::from_utf8_lossy(&output.stderr).trim());
     String::from_utf8(output.stdout).with_context(|| format!("what {name} prints is not UTF-8"))
+}
+
+#[cfg(test)]
+mod on_files {
+    use super::*;
+
+    #[test]
+    fn every_file_has_the_time_of_the_commit_and_both_packages_have_the_pages_that_messages_name() {
+        if command("dpkg-deb").arg("--version").output().is_err() {
+            return println!("case packages: not run, dpkg-deb is missing");
+        }
+        let architecture = Architecture::here().unwrap();
+        let release = Release { program: Path::new("/bin/echo"), version: "1.2.3", architecture, time: 1_000_000_000 };
+        let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let [archive, package] = release.pack(first.path()).unwrap();
+        release.pack(second.path()).unwrap();
+        let sums = |folder: &Path| fs::read_to_string(folder.join("SHA256SUMS")).unwrap();
+        assert_eq!(sums(first.path()), sums(second.path()));
+        for (program, flag, file) in [("tar", "-tvf", archive), ("dpkg-deb", "--contents", package)] {
+            let listed = said(command(program).arg(flag).arg(first.path().join(file)).env("TZ", "UTC"), program).unwrap();
+            assert!(listed.lines().all(|line| line.contains(" 2001-09-09 01:46 ")), "{listed}");
+            assert!(listed.contains("/share/doc/zk2kraft/docs/migration-mode.md"), "{listed}");
+        }
+    }
 }

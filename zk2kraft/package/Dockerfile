@@ -1,4 +1,5 @@
-# An image with the static program and nothing else. `cargo xtask dist` puts both into one folder: docker build target/dist
+# An image with the static program, its documents, and an empty /tmp. After `cargo xtask dist`: docker build target/dist
 FROM scratch
-COPY zk2kraft /zk2kraft
-ENTRYPOINT ["/zk2kraft"]
+COPY image/ /
+ENV PATH=/usr/bin
+ENTRYPOINT ["/usr/bin/zk2kraft"]
