@@ -268,9 +268,11 @@ pub enum ClaimRefusal {
     },
     /// The marker belongs to another quorum.
     #[error(
-        "/migration was written by {writer}, not by this quorum (cluster {}, log {}); if that migration was rolled \
-         back or abandoned, stop its controllers, delete /migration, and /controller if it names one of them, then \
-         try again", ours.cluster_id, ours.log_id
+        "another migration of this cluster has begun\n/migration was written by {writer}, not by this quorum (cluster \
+         {}, log {}). Nothing was written.\n\
+         Continue with the data directory of that migration; if its disk is full, move the directory to a larger one.\n\
+         To end that migration, run `rollback` with its directory, or with a path that does not exist if it is lost",
+        ours.cluster_id, ours.log_id
     )]
     ForeignMarker {
         /// The writer, as shown to the operator.

@@ -27,7 +27,9 @@ pub(crate) struct DiskError {
 /// The next step for the operator, if there is an obvious one.
 fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "; make room, then start again",
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+            "; make room, or move the whole directory to a larger disk, then start again"
+        }
         io::ErrorKind::PermissionDenied => "; make it accessible to this user, then start again",
         _ => "",
     }

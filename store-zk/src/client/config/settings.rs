@@ -174,7 +174,18 @@ impl<'a> Keys<'a> {
     }
 
     fn required(&self, key: &str, what: &str) -> Result<&'a str, ConfigError> {
-        self.text(key)?.ok_or_else(|| ConfigError::new(format!("{key} is missing: set it to {what}")))
+        self.spelt_right(key)?.ok_or_else(|| ConfigError::new(format!("{key} is missing: set it to {what}")))
+    }
+
+    /// As [`Self::text`], for a key whose absence causes errors that would not point to a typing error.
+    fn spelt_right(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
+        let is_similar = |other: &&str| matches!(strsim::damerau_levenshtein(key, other), 1 | 2);
+        match (self.text(key)?, self.0.keys().find(is_similar)) {
+            (None, Some(similar)) => {
+                Err(ConfigError::new(format!("{key} is missing, and the file has {similar}, which looks misspelt")))
+            }
+            (value, _) => Ok(value),
+        }
     }
 
     fn number<N: FromStr>(&self, key: &str) -> Result<Option<N>, ConfigError> {
@@ -297,7 +308,7 @@ fn pem_store(keys: &Keys<'_>, store: &str, export: &str) -> Result<Option<PathBu
 }
 
 fn password_encoder(keys: &Keys<'_>) -> Result<Option<PasswordEncoderSettings>, ConfigError> {
-    let secret = |key| Ok::<_, ConfigError>(keys.text(key)?.map(Secret::new));
+    let secret = |key| Ok::<_, ConfigError>(keys.spelt_right(key)?.map(Secret::new));
     let Some(current) = secret(ENCODER_SECRET)? else { return Ok(None) };
     let encoding = PasswordEncoding::new(
         keys.text("password.encoder.keyfactory.algorithm")?,
@@ -419,7 +430,8 @@ mod tests {
     fn what_cannot_be_honoured_is_refused_with_the_remedy() {
         let tls = "zookeeper.ssl.client.enable=true\nzookeeper.ssl.truststore.location=/t.pem\n";
         for (text, parts) in [
-            ("zookeeper.connec=zk".to_owned(), &["zookeeper.connect is missing"][..]),
+            ("zookeeper.connec=zk".to_owned(), &["zookeeper.connect is missing", "has zookeeper.connec,"][..]),
+            ("password.encoder.secrt=x".to_owned(), &["password.encoder.secret is missing", "password.encoder.secrt"]),
             ("zookeeper.connect=${file:/a:b}".to_owned(), &["config provider"]),
             ("zookeeper.session.timeout.ms=0".to_owned(), &["must be above 0"]),
             ("zookeeper.session.timeout.ms=-1".to_owned(), &["must be above 0"]),
