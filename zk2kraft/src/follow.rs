@@ -175,8 +175,8 @@ impl<'a> Narrator<'a> {
     /// walk reads.
     fn look(&mut self, znodes_read: u64, expected: impl Fn() -> u64) {
         let (label, total) = match self.state {
-            // Nothing is known of the partitions yet; topics have a znode, a config and at least one state each.
-            Some(State::WaitForBrokers) if self.reason.is_none() => ("look", 3 * self.topics),
+            // The number of partitions is not known yet.
+            Some(State::WaitForBrokers) if self.reason.is_none() => ("look", 0),
             Some(State::SyncKRaftToZk) => ("sync", expected()),
             // A state that waits for something looks again and again.
             _ => {
@@ -187,8 +187,7 @@ impl<'a> Narrator<'a> {
         let read = znodes_read.saturating_sub(*self.read_before.get_or_insert(znodes_read));
         if read > 0 {
             let shell = self.shell;
-            let walking =
-                self.walking.get_or_insert_with(|| Counted::new(shell.progress(label, "znodes", total.max(read))));
+            let walking = self.walking.get_or_insert_with(|| Counted::new(shell.progress(label, "znodes", total)));
             walking.reach(read);
         }
     }

@@ -33,19 +33,13 @@ impl Progress {
         if !std::io::stderr().is_terminal() || log::is_json() {
             return Self(Kind::Lines(Mutex::new(Lines::new(label, unit, total))));
         }
-        let template =
-            format!("{{prefix}} [{{bar:30}}] {{done}} of {{total}} {unit}, {{rate}}/s, {{eta}} left{{wide_msg}}");
+        let template = if total == 0 { "{spinner} {line}" } else { "[{bar:20}] {line}" };
         // The template is valid; if it were not, the default bar would do.
-        let style = ProgressStyle::with_template(&template).unwrap_or_else(|_| ProgressStyle::default_bar());
-        // The same number format as in the lines.
-        let style = style
-            .progress_chars("=> ")
-            .with_key("done", |state: &ProgressState, text: &mut dyn Write| _ = text.write_str(&grouped(state.pos())))
-            .with_key("total", move |_: &ProgressState, text: &mut dyn Write| _ = text.write_str(&grouped(total)))
-            .with_key("rate", |state: &ProgressState, text: &mut dyn Write| {
-                _ = text.write_str(&grouped(state.per_sec() as u64));
-            });
-        let bar = bars.add(ProgressBar::new(total).with_style(style).with_prefix(label));
+        let style = ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
+        let style = style.progress_chars("=> ").with_key("line", move |state: &ProgressState, text: &mut dyn Write| {
+            _ = text.write_str(&line(label, unit, state.pos(), total, state.elapsed()));
+        });
+        let bar = bars.add(ProgressBar::new(total).with_style(style));
         bar.enable_steady_tick(Duration::from_millis(200));
         Self(Kind::Bar(bar))
     }
@@ -105,16 +99,18 @@ impl Lines {
     }
 }
 
+/// A total that was exceeded was unknown or a bad estimate, so it is left out, and so is the time left.
 fn line(label: &str, unit: &str, done: u64, total: u64, elapsed: Duration) -> String {
-    let mut line = format!("{label}: {} of {} {unit}", grouped(done), grouped(total));
+    let left = total.checked_sub(done);
+    let of = left.map(|_| format!(" of {}", grouped(total))).unwrap_or_default();
+    let mut parts = vec![format!("{label}: {}{of} {unit}", grouped(done))];
     let seconds = elapsed.as_secs_f64();
     if seconds > 0.0 && done > 0 {
         let rate = done as f64 / seconds;
-        let left = total.saturating_sub(done) as f64 / rate;
-        // Writing to a String can't fail.
-        let _ = write!(line, ", {}/s, {} s left", grouped(rate as u64), grouped(left.ceil() as u64));
+        parts.push(format!("{}/s", grouped(rate as u64)));
+        parts.extend(left.map(|left| format!("{} s left", grouped((left as f64 / rate).ceil() as u64))));
     }
-    line
+    parts.join(", ")
 }
 
 /// Digits in groups of three.
@@ -140,7 +136,8 @@ mod tests {
             (0, 10, 0, "seed: 0 of 10 znodes"),
             (50_000, 2_000_000, 2, "seed: 50 000 of 2 000 000 znodes, 25 000/s, 78 s left"),
             (999, 1000, 999, "seed: 999 of 1 000 znodes, 1/s, 1 s left"),
-            (1200, 1000, 1, "seed: 1 200 of 1 000 znodes, 1 200/s, 0 s left"),
+            (1200, 1000, 1, "seed: 1 200 znodes, 1 200/s"),
+            (7, 0, 1, "seed: 7 znodes, 7/s"),
         ] {
             assert_eq!(line("seed", "znodes", done, total, Duration::from_secs(seconds)), expected);
         }
