@@ -121,7 +121,7 @@ fn source_date() -> anyhow::Result<u64> {
     let seconds = match std::env::var("SOURCE_DATE_EPOCH") {
         Ok(seconds) => seconds,
         Err(_) => said(command("git").args(["log", "-1", "--no-show-signature", "--format=%ct"]), "git log")
-            .context("the time of the last commit is unknown; outside a clone set SOURCE_DATE_EPOCH")?,
+            .context("release files can only be built in a git clone")?,
     };
     seconds.trim().parse().context("SOURCE_DATE_EPOCH must be a number of seconds since 1970")
 }
@@ -169,9 +169,12 @@ impl Release<'_> {
     /// Puts the program and its documents below `root`.
     fn install(&self, root: &Path) -> anyhow::Result<()> {
         copy(self.program, &root.join("usr/bin").join(NAME))?;
-        for name in DOCUMENTS {
-            copy(&repository_root().join(name), &root.join(DOCUMENTS_AT).join(name))?;
-        }
+        // They come from the last commit, because an inventory that was edited in place may have passwords.
+        let (documents, committed) = (root.join(DOCUMENTS_AT), root.join("documents.tar"));
+        fs::create_dir_all(&documents)?;
+        done(command("git").args(["archive", "--output"]).arg(&committed).arg("HEAD").args(DOCUMENTS), "git archive")?;
+        done(command("tar").arg("-xf").arg(&committed).arg("-C").arg(documents), "tar")?;
+        fs::remove_file(committed)?;
         for (arguments, file) in PRINTED {
             fs::write(in_a_folder(&root.join(file))?, said(command(self.program).args(arguments), "the program")?)?;
         }
@@ -206,7 +209,10 @@ impl Release<'_> {
         fs::create_dir_all(root.join("etc/zk2kraft"))?;
         let control = fs::read_to_string(repository_root().join("zk2kraft/package/control"));
         let control = control.context("the package's description can't be read")?;
-        fs::write(root.join("DEBIAN/control"), control.replace("@VERSION@", version).replace("@ARCHITECTURE@", debian))?;
+        fs::write(
+            root.join("DEBIAN/control"),
+            control.replace("@VERSION@", version).replace("@ARCHITECTURE@", debian),
+        )?;
         self.level(&root)?;
         let name = format!("{NAME}_{version}_{debian}.deb");
         let mut dpkg = command("dpkg-deb");
@@ -223,9 +229,8 @@ fn in_a_folder(file: &Path) -> std::io::Result<&Path> {
     file.parent().map_or(Ok(()), fs::create_dir_all).map(|()| file)
 }
 
-/// Copies a file, or a folder with all that is in it.
 fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
-    done(command("cp").arg("-R").arg(from).arg(in_a_folder(to)?), "cp")
+    fs::copy(from, in_a_folder(to)?).map(drop).with_context(|| format!("{} can't be copied", from.display()))
 }
 
 /// Runs a command that must succeed.
@@ -248,8 +253,8 @@ mod on_files {
 
     #[test]
     fn every_file_has_the_time_of_the_commit_and_both_packages_have_the_pages_that_messages_name() {
-        if command("dpkg-deb").arg("--version").output().is_err() {
-            return println!("case packages: not run, dpkg-deb is missing");
+        if command("dpkg-deb").arg("--version").output().is_err() || !repository_root().join(".git").exists() {
+            return println!("case packages: not run, it needs dpkg-deb and a git clone");
         }
         let architecture = Architecture::here().unwrap();
         let release = Release { program: Path::new("/bin/echo"), version: "1.2.3", architecture, time: 1_000_000_000 };
@@ -259,7 +264,8 @@ mod on_files {
         let sums = |folder: &Path| fs::read_to_string(folder.join("SHA256SUMS")).unwrap();
         assert_eq!(sums(first.path()), sums(second.path()));
         for (program, flag, file) in [("tar", "-tvf", archive), ("dpkg-deb", "--contents", package)] {
-            let listed = said(command(program).arg(flag).arg(first.path().join(file)).env("TZ", "UTC"), program).unwrap();
+            let listed =
+                said(command(program).arg(flag).arg(first.path().join(file)).env("TZ", "UTC"), program).unwrap();
             assert!(listed.lines().all(|line| line.contains(" 2001-09-09 01:46 ")), "{listed}");
             assert!(listed.contains("/share/doc/zk2kraft/docs/migration-mode.md"), "{listed}");
         }
