@@ -92,6 +92,11 @@ impl Assessment {
         self.held_back(|_| could_be.then_some(UnreadyReason::AwaitsGo))
     }
 
+    /// Whether the brokers could be taken over, and wait only for the operator's `go`.
+    pub fn awaits_go(&self) -> bool {
+        self.brokers.iter().any(|broker| broker.unready.contains(&UnreadyReason::AwaitsGo))
+    }
+
     /// The same, with one more reason for each broker in ZooKeeper that has one.
     fn held_back(mut self, reason: impl Fn(NodeId) -> Option<UnreadyReason>) -> Self {
         let mut waiting = Vec::new();

@@ -5,6 +5,7 @@
 //!   it, so that nothing is written before it is certain that the ZooKeeper belongs to a Kafka cluster;
 //! - [`control`] is how other processes talk to a running controller, and [`change`] has the changes that they can ask
 //!   for;
+//! - [`audit`] records which operator asked for which step;
 //! - [`monitoring`] answers Prometheus and health checks;
 //! - [`roll`] finds which broker may be restarted into KRaft mode;
 //! - [`hand_over`] hands a cluster over to Apache Kafka's own controllers;
@@ -12,6 +13,7 @@
 //! - [`failure`] is how all of it reports what went wrong, and [`finding`] what would go wrong.
 
 mod assigned;
+pub mod audit;
 mod before;
 pub mod change;
 mod changes;
@@ -51,12 +53,13 @@ pub use self::quorum::{MemberReport, QuorumReport};
 pub use self::random_changes::random_changes_need;
 pub use self::report::health::HealthReport;
 pub use self::report::measured::CopyTimes;
+pub use self::report::modes::BrokerModes;
 pub use self::report::refusal::{reasons_of, why_it_stopped};
 pub use self::report::served::ServedReport;
 pub use self::report::{
-    BrokerReport, ClaimReport, ControllerReport, CopyReport, DifferenceReport, FamilyReport, FinalizeReport,
-    GateReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport, peak_resident_bytes, peak_resident_bytes_of,
-    sentence,
+    BrokerReport, ClaimReport, ControllerReport, CopyReport, DifferenceReport, FamilyReport, FinalizeChecks,
+    FinalizeReport, GateReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport, peak_resident_bytes,
+    peak_resident_bytes_of, sentence,
 };
 pub use self::rollback::another_try::set_aside;
 pub use self::rollback::report::{RollbackReport, RollbackStep};

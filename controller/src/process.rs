@@ -50,10 +50,11 @@ use crate::options::ControllerOptions;
 use crate::quorum::{QuorumReport, lead, members_unchanged, why_nobody_acts, why_nobody_leads};
 use crate::report::chronicle::Chronicle;
 use crate::report::measured::Measured;
+use crate::report::modes::BrokerModes;
 use crate::report::refusal::reasons_of;
 use crate::report::{
-    BrokerReport, ClaimReport, ControllerReport, CopyReport, FinalizeReport, GateReport, StatusReport, SyncedReport,
-    UnreadyReport, VerifyReport,
+    BrokerReport, ClaimReport, ControllerReport, CopyReport, FinalizeChecks, FinalizeReport, GateReport, StatusReport,
+    SyncedReport, UnreadyReport, VerifyReport,
 };
 use crate::roll::{Permits, Restarts};
 use crate::rollback::seal::Seal;
@@ -352,7 +353,7 @@ impl Controller {
                 let serving = Serving::start(observed, handle.clone(), writer.clone(), &brokers.listen, options).await;
                 let (serving, following) = serving.map_err(|error| {
                     let step = match error.kind() {
-                        std::io::ErrorKind::AddrInUse => "free that address, or choose another one in its flag",
+                        std::io::ErrorKind::AddrInUse => "free that address, or choose another one in --broker-listener and --broker-voters, --one-restart or --client-listener",
                         _ => "fix the problem, or choose another address in its flag",
                     };
                     Failure::failed("can't listen for brokers").because(&error).next(step)
@@ -559,6 +560,7 @@ impl Controller {
                     malformed: broker.malformed.clone(),
                 })
                 .collect(),
+            modes: BrokerModes::of(&image),
             served: self.served(),
             unready: unready(&status),
             unserved_brokers: status.unserved.iter().map(|id| id.0).collect(),
@@ -652,6 +654,18 @@ impl Controller {
     /// # Errors
     /// Blocked, with every reason; or it is unknown whether it happened. A finalization can't be undone.
     pub async fn finalize(&self, despite_brokers: bool) -> Result<FinalizeReport, Failure> {
+        self.finalize_with(FinalizeOptions { despite_brokers, dry_run: false }).await
+    }
+
+    /// Checks everything that [`Self::finalize`] checks, and lets the migration go on.
+    ///
+    /// # Errors
+    /// Blocked, with every reason.
+    pub async fn check_finalize(&self, despite_brokers: bool) -> Result<FinalizeReport, Failure> {
+        self.finalize_with(FinalizeOptions { despite_brokers, dry_run: true }).await
+    }
+
+    async fn finalize_with(&self, options: FinalizeOptions) -> Result<FinalizeReport, Failure> {
         lead(&self.log).await?;
         if !self.is_proved() {
             return Err(Failure::blocked(
@@ -661,7 +675,7 @@ impl Controller {
             .next("`zk2kraft go` returns once they have, or once they have their own controller back"));
         }
         let already = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
-        let asked = self.handle.finalize(FinalizeOptions { despite_brokers }).await;
+        let asked = self.handle.finalize(options).await;
         let asked = asked.map_err(|error| {
             let status = self.watch().borrow().clone();
             let what = match error.outcome() {
@@ -674,7 +688,20 @@ impl Controller {
                 .next("see `status` for the reason, and wait for DUAL_WRITE")
         })?;
         match asked {
-            Finalization::Done(end) => Ok(FinalizeReport { end_offset: end.end_offset.0, already }),
+            Finalization::Done(end) => {
+                Ok(FinalizeReport { end_offset: end.end_offset.0, already: already || options.dry_run, checked: None })
+            }
+            Finalization::Possible { compared } => {
+                let image = self.log.image();
+                let checked = FinalizeChecks {
+                    cluster_id: self.data_dir.cluster_id.clone(),
+                    zookeeper: self.connector.describe(),
+                    compared,
+                    modes: BrokerModes::of(&image),
+                    out_of_step: self.quorum().out_of_step(),
+                };
+                Ok(FinalizeReport { end_offset: image.position().end_offset.0, already, checked: Some(checked) })
+            }
             Finalization::Refused(blockers) => {
                 Err(Failure::blocked("the migration can't be finalized yet, and dual-write goes on")
                     .whys(blockers.iter().map(ToString::to_string))

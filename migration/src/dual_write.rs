@@ -136,6 +136,8 @@ pub(crate) struct FinalizeRequest {
     pub(crate) projection: Arc<dyn Projection>,
     /// The epoch under which the last record is appended.
     pub(crate) epoch: KRaftLeaderEpoch,
+    /// Whether to stop before that record.
+    pub(crate) dry_run: bool,
     pub(crate) answer: oneshot::Sender<Result<Finalization>>,
 }
 
@@ -339,12 +341,18 @@ impl DualWriter {
     /// Ends dual-write for good if nothing prevents it: checks the guards, compares, and appends POST_MIGRATION at
     /// exactly the offset that ZooKeeper confirmed. Until then it goes on writing.
     async fn finalize(&mut self, request: FinalizeRequest) -> Result<ControlFlow<Ended>> {
-        let FinalizeRequest { guard, projection, epoch, answer } = request;
+        let FinalizeRequest { guard, projection, epoch, dry_run, answer } = request;
         self.settle().await?;
         let mut blockers = guard(&self.before);
         if blockers.is_empty() {
             match projection.compare(&self.before, DIFFERENCES_NAMED).await {
-                Ok(comparison) => blockers.extend(divergence(&comparison)),
+                Ok(comparison) => match divergence(&comparison) {
+                    None if dry_run => {
+                        let _ = answer.send(Ok(Finalization::Possible { compared: comparison.total().compared }));
+                        return Ok(ControlFlow::Continue(()));
+                    }
+                    divergent => blockers.extend(divergent),
+                },
                 Err(error) => {
                     let _ = answer.send(Err(error));
                     return Ok(ControlFlow::Continue(()));
@@ -353,12 +361,12 @@ impl DualWriter {
         }
         if blockers.is_empty() {
             match self.append_the_end(&guard, epoch).await {
-                Ok(Finalization::Done(end)) => {
+                Ok(Ok(end)) => {
                     // The caller may be gone; the migration is finalized all the same.
                     let _ = answer.send(Ok(Finalization::Done(end)));
                     return Ok(ControlFlow::Break(Ended::Finalized));
                 }
-                Ok(Finalization::Refused(reasons)) => blockers = reasons,
+                Ok(Err(reasons)) => blockers = reasons,
                 Err(error) => {
                     // The record may have been appended. The next decision is made on the log, which shows it.
                     let told = Error::unknown(
@@ -377,8 +385,12 @@ impl DualWriter {
     /// Appends POST_MIGRATION after the last record that ZooKeeper has. The guards are checked again at each attempt,
     /// on exactly the state that it is appended to, because brokers and controllers may have started while ZooKeeper
     /// was compared.
-    async fn append_the_end(&mut self, guard: &Guard, epoch: KRaftLeaderEpoch) -> Result<Finalization> {
-        let growing = Finalization::Refused(vec![Blocker::LogKeepsGrowing { attempts: APPEND_ATTEMPTS_MAX }]);
+    async fn append_the_end(
+        &mut self,
+        guard: &Guard,
+        epoch: KRaftLeaderEpoch,
+    ) -> Result<std::result::Result<Position, Vec<Blocker>>> {
+        let growing = Err(vec![Blocker::LogKeepsGrowing { attempts: APPEND_ATTEMPTS_MAX }]);
         for _ in 0..APPEND_ATTEMPTS_MAX {
             self.catch_up().await?;
             if self.loader.in_transaction() {
@@ -386,12 +398,12 @@ impl DualWriter {
             }
             let blockers = guard(&self.before);
             if !blockers.is_empty() {
-                return Ok(Finalization::Refused(blockers));
+                return Ok(Err(blockers));
             }
             let expected = self.before.position().end_offset;
             let records = vec![VersionedRecord::new(ZkMigrationState::PostMigration.to_record(), 0)];
             match self.log.append(Append { epoch, expected: Some(expected), txn: Txn::None, records }).await {
-                Ok(end) => return Ok(Finalization::Done(end)),
+                Ok(end) => return Ok(Ok(end)),
                 Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == Outcome::NotApplied => {
                     self.log.committed(expected).await?;
                 }

@@ -102,6 +102,11 @@ pub enum Finalization {
     Done(Position),
     /// Nothing was written, for these reasons; never empty. Dual-write goes on.
     Refused(Vec<Blocker>),
+    /// A dry run found nothing in the way. Dual-write goes on.
+    Possible {
+        /// How many znodes were compared with the log; none differs.
+        compared: u64,
+    },
 }
 
 /// How to finalize.
@@ -110,6 +115,8 @@ pub struct FinalizeOptions {
     /// The operator accepts that brokers are left behind and get no more metadata. Right for a rehearsal on a copy
     /// of ZooKeeper, wrong for a cluster in use.
     pub despite_brokers: bool,
+    /// Check every guard, but don't end the migration.
+    pub dry_run: bool,
 }
 
 /// The guards that need no look at ZooKeeper. `present` are the brokers in `/brokers/ids`, if known. `peers` are given
@@ -218,7 +225,11 @@ mod tests {
             let image = image(registered);
             let found = |options| blockers(&image, Some(&present(there)), None, options);
             assert_eq!(found(FinalizeOptions::default()), expected, "{registered:?} {there:?}");
-            assert_eq!(found(FinalizeOptions { despite_brokers: true }), vec![], "{registered:?} {there:?}");
+            assert_eq!(
+                found(FinalizeOptions { despite_brokers: true, dry_run: false }),
+                vec![],
+                "{registered:?} {there:?}"
+            );
         }
         let unknown = blockers(&image(&[]), None, None, FinalizeOptions::default());
         assert_eq!(unknown, vec![Blocker::BrokersUnknown]);

@@ -255,7 +255,8 @@ async fn a_rollback_behind_a_finalization_is_refused_as_such() {
     cluster.in_step(&handle).await;
     cluster.calls.comparing.send_replace(false);
     let asker = handle.clone();
-    let finalizing = tokio::spawn(async move { asker.finalize(FinalizeOptions { despite_brokers: true }).await });
+    let finalizing =
+        tokio::spawn(async move { asker.finalize(FinalizeOptions { despite_brokers: true, dry_run: false }).await });
     cluster.calls.called("compare").await;
     let (role, keeper) = (Arc::new(Role), Arc::new(Role));
     let ports = RollbackPorts { log: Arc::new(cluster.log.clone()), role, keeper };
@@ -279,7 +280,7 @@ async fn two_who_finalize_at_once_are_both_told_that_it_is_done() {
     let (handle, task) = cluster.start(Service::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
-    let finalize = || handle.finalize(FinalizeOptions { despite_brokers: true });
+    let finalize = || handle.finalize(FinalizeOptions { despite_brokers: true, dry_run: false });
     let (one, other) = tokio::join!(finalize(), finalize());
     for answer in [one, other] {
         assert!(matches!(answer, Ok(Finalization::Done(_))), "{answer:?}");

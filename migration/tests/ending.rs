@@ -177,10 +177,17 @@ async fn finalization_is_refused_with_every_reason_and_dual_writing_goes_on() {
     cluster.voters.send_replace([voter(3000, Some(true))].into());
     reach(&handle, |status| status.voters.len() == 1).await;
     cluster.calls.differing.store(1, Ordering::SeqCst);
-    let despite_brokers = FinalizeOptions { despite_brokers: true };
+    let despite_brokers = FinalizeOptions { despite_brokers: true, dry_run: false };
     let asked = handle.finalize(despite_brokers).await.expect("an answer");
     let divergent = Blocker::Divergent { znodes: 1, first: vec![] };
     assert_eq!(asked, Finalization::Refused(vec![divergent]));
+
+    // A dry run has the same guards, and dual-write goes on after it.
+    let dry_run = FinalizeOptions { dry_run: true, ..despite_brokers };
+    cluster.calls.differing.store(1, Ordering::SeqCst);
+    assert_eq!(handle.finalize(dry_run).await.expect("an answer"), asked);
+    let asked = handle.finalize(dry_run).await.expect("an answer");
+    assert!(matches!(asked, Finalization::Possible { .. }), "{asked:?}");
     cluster.change(3, 20).await;
     cluster.in_step(&handle).await;
     assert_eq!(cluster.log.image().zk_migration_state(), ZkMigrationState::Migration);
@@ -197,7 +204,7 @@ async fn it_is_finalized_at_exactly_what_zookeeper_has_however_much_the_log_grow
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.calls.growing.store(40, Ordering::SeqCst);
-    let done = handle.finalize(FinalizeOptions { despite_brokers: true }).await.expect("an answer");
+    let done = handle.finalize(FinalizeOptions { despite_brokers: true, dry_run: false }).await.expect("an answer");
     let Finalization::Done(position) = done else { panic!("{done:?}") };
     assert_eq!(cluster.store.image().position().end_offset.plus(1), position.end_offset);
     let image = cluster.log.image();
@@ -254,7 +261,10 @@ async fn a_finalization_whose_answer_is_lost_is_known_by_the_log() {
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.log.lose_replies(1);
-    let lost = handle.finalize(FinalizeOptions { despite_brokers: true }).await.expect_err("the answer was lost");
+    let lost = handle
+        .finalize(FinalizeOptions { despite_brokers: true, dry_run: false })
+        .await
+        .expect_err("the answer was lost");
     assert_eq!(lost.outcome(), metadata_core::error::Outcome::Unknown, "{lost}");
     let status = reach(&handle, |status| status.state == State::Inactive).await;
     assert_eq!((status.decision, status.log_state), (Some(Decision::Finalized), ZkMigrationState::PostMigration));
@@ -267,7 +277,10 @@ async fn nothing_is_finalized_from_any_other_state() {
     cluster.watch_reports(broker(1));
     let (handle, task) = cluster.start(Service::None);
     for _ in 0..2 {
-        let refused = handle.finalize(FinalizeOptions { despite_brokers: true }).await.expect_err("nothing is copied");
+        let refused = handle
+            .finalize(FinalizeOptions { despite_brokers: true, dry_run: false })
+            .await
+            .expect_err("nothing is copied");
         assert_eq!(refused.kind(), ErrorKind::Unavailable, "{refused}");
         cluster.log.elect(CONTROLLER);
         reach(&handle, |status| status.state == State::WaitForBrokers && status.reason.is_some()).await;

@@ -1,8 +1,8 @@
 //! The program that operators install: a command line around [`controller`].
 //!
 //! - [`Verb`] is the command line, with a thin module per verb; [`program`] runs it, [`cli`] is what all verbs share;
-//! - [`preflight`] and [`rehearse`] show what would happen before a migration starts; [`report`] puts it, and what was
-//!   done, on a page for those who decide;
+//! - [`preflight`] and [`rehearse`] show what would happen before a migration starts; [`plan`] has every step of it, and
+//!   [`report`] puts all this, and what was done, on a page for those who decide;
 //! - [`restart`] prepares a broker's restart into KRaft mode, and `roll` restarts all of them;
 //! - [`fleet`] is several controllers on one machine, [`follow`] prints the progress of one;
 //! - [`export`] turns a stopped cluster into directories that KRaft starts from;
@@ -18,6 +18,7 @@ mod documents;
 pub mod export;
 pub mod fleet;
 pub mod follow;
+pub mod plan;
 pub mod preflight;
 pub mod program;
 pub mod rehearse;

@@ -15,12 +15,18 @@ pub trait Verbs: Subcommand {
     /// The program's description in `--help`, in a sentence.
     const ABOUT: &str;
 
+    /// Adds to the help that is derived from the verbs.
+    fn with_help(command: Command) -> Command {
+        command
+    }
+
     /// Runs the verb.
     fn run(self, shell: &Shell) -> VerbResult;
 }
 
 /// The flags that every verb has.
 #[derive(Args)]
+#[command(next_display_order = 100)]
 struct Shared {
     /// Print one JSON object as the last line on stdout, and everything else on stderr
     #[arg(long, global = true)]
@@ -38,7 +44,7 @@ struct Shared {
 /// The whole command line of the program `name`.
 pub fn command_line<V: Verbs>(name: &'static str) -> Command {
     // The flags come first, because their doc comment must not replace the program's description.
-    Shared::augment_args(V::augment_subcommands(Command::new(name)))
+    Shared::augment_args(V::with_help(V::augment_subcommands(Command::new(name))))
         .bin_name(name)
         .about(V::ABOUT)
         .version(env!("CARGO_PKG_VERSION"))

@@ -96,6 +96,11 @@ impl BrokerSettings {
         self.get(SET_ACL).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
+    /// Whether clients authenticate with mTLS alone at the listener with this name.
+    pub fn has_mtls_at(&self, listener: &str) -> bool {
+        self.certificates(listener).is_some()
+    }
+
     /// `min.insync.replicas`, which applies to topics without a value of their own.
     pub fn min_in_sync(&self) -> Option<usize> {
         self.get(MIN_IN_SYNC)?.parse().ok()

@@ -10,7 +10,8 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 
 use super::place;
-use super::protocol::{ANSWER_BYTES_MAX, Answer, Progressed, Request, from_line, to_line};
+use super::protocol::{ANSWER_BYTES_MAX, Answer, Progressed, Request, Sent, from_line, to_line};
+use crate::audit::operator;
 use crate::failure::Failure;
 
 /// A controller that sends nothing for this long hangs or is dead, because it reports every second while it works.
@@ -85,7 +86,7 @@ pub async fn ask_over<T: DeserializeOwned>(
     let lost = |error: io::Error| NoAnswer::Lost(error.to_string());
     // The writing half stays open until the answer is there, because the controller takes its end for a disconnect.
     let (reader, mut writer) = tokio::io::split(Box::pin(stream));
-    writer.write_all(&to_line(request)?).await.map_err(lost)?;
+    writer.write_all(&to_line(&Sent { operator: Some(operator()), request })?).await.map_err(lost)?;
     writer.flush().await.map_err(lost)?;
     let mut reader = BufReader::new(reader);
     let limit = u64::try_from(ANSWER_BYTES_MAX).unwrap_or(u64::MAX);

@@ -34,6 +34,9 @@ pub enum Request {
         /// How to take them over.
         order: GoOrder,
     },
+    /// A dry run of [`Self::Go`]. It is a request of its own, because an older controller would ignore a new field, and
+    /// take the brokers over.
+    CheckGo,
     /// Which brokers may be restarted into KRaft mode now. Answered at once.
     Roll(RollQuestion),
     /// Allow brokers to be restarted now, unless another operator is restarting some.
@@ -83,6 +86,11 @@ pub enum Request {
         /// Whether to go on although brokers are left behind.
         despite_brokers: bool,
     },
+    /// A dry run of [`Self::Finalize`].
+    CheckFinalize {
+        /// Whether to accept that brokers are left behind.
+        despite_brokers: bool,
+    },
     /// Hand the log over to Apache Kafka's controllers, and stop.
     HandOver {
         /// The release that takes over.
@@ -119,6 +127,8 @@ impl Request {
         match self {
             Self::Status
             | Self::Health
+            | Self::CheckGo
+            | Self::CheckFinalize { .. }
             | Self::Roll(_)
             | Self::ReturnPermits { .. }
             | Self::AllowRestart { .. }
@@ -137,6 +147,15 @@ impl Request {
             | Self::Rollback { .. } => true,
         }
     }
+}
+
+/// A request, and who sends it.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Sent<R> {
+    /// The name for the audit log. Scripts that speak the protocol themselves may leave it out.
+    pub(super) operator: Option<String>,
+    #[serde(flatten)]
+    pub(super) request: R,
 }
 
 /// The result of a request for changes.

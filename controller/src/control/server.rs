@@ -1,6 +1,7 @@
 //! The controller's side of the socket.
 
 use std::path::Path;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +15,8 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{interval, timeout};
 
 use super::place::{self, Place};
-use super::protocol::{Answer, Progressed, REQUEST_BYTES_MAX, Request, from_line, to_line};
+use super::protocol::{Answer, Progressed, REQUEST_BYTES_MAX, Request, Sent, from_line, to_line};
+use crate::audit::AuditLog;
 use crate::failure::Failure;
 
 /// How long a client may take to send its request.
@@ -73,7 +75,11 @@ impl ControlServer {
     pub fn start(data_dir: &Path, handler: Arc<dyn Handler>) -> Result<Self, Failure> {
         let (listener, place) = place::bind(data_dir)?;
         let (finish, finishing) = watch::channel(false);
-        Ok(Self { task: tokio::spawn(accept(listener, handler, finishing)), finish, _place: place })
+        Ok(Self {
+            task: tokio::spawn(accept(listener, handler, AuditLog::of(data_dir), finishing)),
+            finish,
+            _place: place,
+        })
     }
 
     /// Accepts no more requests, and returns once the open ones are answered, or after ten seconds.
@@ -91,7 +97,12 @@ impl Drop for ControlServer {
     }
 }
 
-async fn accept(listener: UnixListener, handler: Arc<dyn Handler>, mut finishing: watch::Receiver<bool>) {
+async fn accept(
+    listener: UnixListener,
+    handler: Arc<dyn Handler>,
+    audit: AuditLog,
+    mut finishing: watch::Receiver<bool>,
+) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     // The conversations end with this task.
     let mut conversations = JoinSet::new();
@@ -104,9 +115,9 @@ async fn accept(listener: UnixListener, handler: Arc<dyn Handler>, mut finishing
         match accepted {
             Ok((stream, _)) => match Arc::clone(&places).try_acquire_owned() {
                 Ok(place) => {
-                    let handler = Arc::clone(&handler);
+                    let (handler, audit) = (Arc::clone(&handler), audit.clone());
                     conversations.spawn(async move {
-                        converse(stream, handler.as_ref()).await;
+                        converse(stream, handler.as_ref(), &audit).await;
                         drop(place);
                     });
                 }
@@ -129,7 +140,7 @@ async fn accept(listener: UnixListener, handler: Arc<dyn Handler>, mut finishing
 }
 
 /// Answers one request. A failed connection affects only its own client.
-async fn converse(stream: UnixStream, handler: &dyn Handler) {
+async fn converse(stream: UnixStream, handler: &dyn Handler, audit: &AuditLog) {
     let (reader, mut writer) = stream.into_split();
     let mut reader = BufReader::new(reader);
     let request = match timeout(REQUEST_TIMEOUT, read_request(&mut reader)).await {
@@ -137,7 +148,7 @@ async fn converse(stream: UnixStream, handler: &dyn Handler) {
         Err(_) => Err(Failure::failed(format!("no request came within {} s", REQUEST_TIMEOUT.as_secs()))),
     };
     let answer = match request {
-        Ok(Some(request)) => match answer(request, handler, &mut reader, &mut writer).await {
+        Ok(Some(request)) => match answer(request, handler, audit, &mut reader, &mut writer).await {
             Some(answer) => answer,
             None => return,
         },
@@ -148,7 +159,7 @@ async fn converse(stream: UnixStream, handler: &dyn Handler) {
     send(&mut writer, &answer).await;
 }
 
-async fn read_request(reader: &mut BufReader<OwnedReadHalf>) -> Result<Option<Request>, Failure> {
+async fn read_request(reader: &mut BufReader<OwnedReadHalf>) -> Result<Option<Sent<Request>>, Failure> {
     let mut line = Vec::new();
     let limit = u64::try_from(REQUEST_BYTES_MAX).unwrap_or(u64::MAX);
     let read = reader.take(limit).read_until(b'\n', &mut line).await;
@@ -165,14 +176,15 @@ async fn read_request(reader: &mut BufReader<OwnedReadHalf>) -> Result<Option<Re
 
 /// The last line of the answer; `None` if the client disconnected before it.
 async fn answer(
-    request: Request,
+    Sent { operator, request }: Sent<Request>,
     handler: &dyn Handler,
+    audit: &AuditLog,
     reader: &mut BufReader<OwnedReadHalf>,
     writer: &mut OwnedWriteHalf,
 ) -> Option<Answer> {
     let (reporter, mut reports) = Reporter::new();
     let goes_on = request.goes_on();
-    let mut handling = handler.handle(request, &reporter);
+    let mut handling = pin!(audit.around(operator, &request, handler.handle(request.clone(), &reporter)));
     let mut working = interval(WORKING_INTERVAL);
     let mut progress = None;
     loop {

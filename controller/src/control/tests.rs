@@ -24,6 +24,8 @@ impl Handler for Echo {
         match request {
             Request::Status
             | Request::Health
+            | Request::CheckGo
+            | Request::CheckFinalize { .. }
             | Request::Go { .. }
             | Request::Roll(_)
             | Request::ReturnPermits { .. }
@@ -248,4 +250,18 @@ async fn a_server_that_finishes_answers_who_has_asked_and_takes_no_more() {
     server.finish().await;
     assert_eq!(asking.await.unwrap().unwrap(), Some(json!(4)));
     assert_eq!(ask::<Value>(dir.path(), &Request::Status, |_| {}).await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn the_audit_log_has_who_changed_something_and_neither_questions_nor_dry_runs() {
+    let dir = tempfile::tempdir().unwrap();
+    let _server = ControlServer::start(dir.path(), Arc::new(Echo)).unwrap();
+    let despite_brokers = false;
+    for request in [Request::Status, Request::CheckFinalize { despite_brokers }, Request::Finalize { despite_brokers }]
+    {
+        ask::<Value>(dir.path(), &request, |_| {}).await.unwrap();
+    }
+    let entries = crate::audit::read(&[crate::audit::file_in(dir.path())]).unwrap();
+    let entries: Vec<_> = entries.into_iter().map(|it| (it.operator, it.command, it.result)).collect();
+    assert_eq!(entries, [(crate::audit::operator(), "finalize".to_owned(), Some("done".to_owned()))]);
 }

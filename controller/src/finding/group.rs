@@ -25,11 +25,11 @@ impl Group<'_> {
         named(&self.things)
     }
 
-    /// The group as one line for a terminal.
-    pub fn line(&self) -> String {
+    /// The group for a terminal: what it concerns, the cause, and the remedy, each on a line.
+    pub fn text(&self) -> String {
         let Self { code, cause, remedy, .. } = self;
-        let remedy = if remedy.is_empty() { String::new() } else { format!(" -> {remedy}") };
-        format!("{:<7}  {}  {}: {cause}{remedy}", code.severity().name(), code.name(), self.whom())
+        let remedy = if remedy.is_empty() { String::new() } else { format!("\n    -> {remedy}") };
+        format!("{:<7}  {}  {}\n    {cause}{remedy}", code.severity().name(), code.name(), self.whom())
     }
 }
 
@@ -67,30 +67,41 @@ mod tests {
         let file = |id, name: &str| Finding::new(gone, Thing::of_broker(NodeId(id), name), "old", "");
         let rows: [(&str, Vec<Finding>, &[&str]); 11] = [
             ("nothing", vec![], &[]),
-            ("one", brokers(gone, [7], "old"), &["note     SETTING_GONE  broker 7: old"]),
-            ("a few, 2 before 10", brokers(gone, [10, 2], "old"), &["note     SETTING_GONE  broker 2, broker 10: old"]),
-            ("many", brokers(gone, 1..41, "old"), &["note     SETTING_GONE  40 brokers (1-40): old"]),
+            ("one", brokers(gone, [7], "old"), &["note     SETTING_GONE  broker 7\n    old"]),
+            (
+                "a few, 2 before 10",
+                brokers(gone, [10, 2], "old"),
+                &["note     SETTING_GONE  broker 2, broker 10\n    old"],
+            ),
+            ("many", brokers(gone, 1..41, "old"), &["note     SETTING_GONE  40 brokers (1-40)\n    old"]),
             (
                 "all but one",
                 brokers(gone, (1..41).filter(|id| *id != 17 && *id != 3), "old"),
-                &["note     SETTING_GONE  38 brokers (1, 2, 4-16, 18-40): old"],
+                &["note     SETTING_GONE  38 brokers (1, 2, 4-16, 18-40)\n    old"],
             ),
-            ("files", vec![file(10, "b.conf"), file(9, "c.conf")], &["note     SETTING_GONE  c.conf, b.conf: old"]),
+            ("files", vec![file(10, "b.conf"), file(9, "c.conf")], &["note     SETTING_GONE  c.conf, b.conf\n    old"]),
             (
                 "of one broker",
                 ["a", "b", "c", "d"].map(|name| file(1, name)).into(),
-                &["note     SETTING_GONE  broker 1: old"],
+                &["note     SETTING_GONE  broker 1\n    old"],
             ),
-            ("topics", topics(1200), &["note     CONFIG_GONE  1200 topics (t0, t1, t10, ..): old -> delete it"]),
+            (
+                "topics",
+                topics(1200),
+                &["note     CONFIG_GONE  1200 topics (t0, t1, t10, ..)\n    old\n    -> delete it"],
+            ),
             (
                 "brokers and topics",
                 [topics(1), brokers(Code::ConfigGone, [1], "old")].concat(),
-                &["note     CONFIG_GONE  broker 1: old", "note     CONFIG_GONE  topic t0: old -> delete it"],
+                &[
+                    "note     CONFIG_GONE  broker 1\n    old",
+                    "note     CONFIG_GONE  topic t0\n    old\n    -> delete it",
+                ],
             ),
             (
                 "another cause, the most frequent first",
                 [brokers(gone, [1], "a"), brokers(gone, [2, 3], "b")].concat(),
-                &["note     SETTING_GONE  broker 2, broker 3: b", "note     SETTING_GONE  broker 1: a"],
+                &["note     SETTING_GONE  broker 2, broker 3\n    b", "note     SETTING_GONE  broker 1\n    a"],
             ),
             (
                 "blockers, warnings, notes; by weight, not by the alphabet",
@@ -102,15 +113,15 @@ mod tests {
                 ]
                 .concat(),
                 &[
-                    "blocker  BROKER_ABSENT  broker 1: down",
-                    "warning  PARTITION_OFFLINE  broker 1: no leader",
-                    "warning  LISTENER_UNREACHABLE  broker 1: silent",
-                    "note     SETTING_GONE  broker 1: old",
+                    "blocker  BROKER_ABSENT  broker 1\n    down",
+                    "warning  PARTITION_OFFLINE  broker 1\n    no leader",
+                    "warning  LISTENER_UNREACHABLE  broker 1\n    silent",
+                    "note     SETTING_GONE  broker 1\n    old",
                 ],
             ),
         ];
         for (case, findings, expected) in rows {
-            let lines: Vec<_> = grouped(&findings).iter().map(Group::line).collect();
+            let lines: Vec<_> = grouped(&findings).iter().map(Group::text).collect();
             assert_eq!(lines, expected, "{case}");
         }
     }

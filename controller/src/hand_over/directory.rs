@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use store_kraft::log::FoundQuorumState;
 
 use crate::failure::Failure;
-use crate::{DirectoryHold, LogOnDisk};
+use crate::{DirectoryHold, LogOnDisk, audit};
 
 /// The folder for our own files after a hand-over.
 pub const APART: &str = "before-hand-over";
@@ -106,6 +106,7 @@ impl HandedOver {
             }
         }
         move_to(&data_dir.join(RAFT), &apart(data_dir).join(RAFT))?;
+        move_to(&data_dir.join(audit::FILE), &apart(data_dir).join(audit::FILE))?;
         Ok(noted)
     }
 
@@ -124,6 +125,7 @@ impl HandedOver {
             None => Self::now(data_dir)?,
         };
         Self { taken_back: true, ..noted }.write(data_dir)?;
+        move_to(&apart(data_dir).join(audit::FILE), &data_dir.join(audit::FILE))?;
         move_to(&apart(data_dir).join(RAFT), &data_dir.join(RAFT))?;
         Ok(given)
     }
@@ -192,7 +194,7 @@ fn remove(folder: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Moves a folder within one file system, if it is there.
+/// Moves a file or a folder within one file system, if it is there.
 fn move_to(from: &Path, to: &Path) -> Result<(), Failure> {
     match fs::rename(from, to) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("move", from)(error)),

@@ -3,6 +3,7 @@
 pub(crate) mod chronicle;
 pub(crate) mod health;
 pub(crate) mod measured;
+pub(crate) mod modes;
 pub(crate) mod reading;
 pub(crate) mod refusal;
 pub(crate) mod served;
@@ -19,6 +20,7 @@ use store_zk::znode::path::Place;
 
 use crate::quorum::QuorumReport;
 use crate::report::measured::CopyTimes;
+use crate::report::modes::BrokerModes;
 use crate::report::served::ServedReport;
 
 /// How many warnings of a copy or a sync a report lists; all are counted.
@@ -98,6 +100,9 @@ pub struct StatusReport {
     pub partitions: u64,
     /// The brokers in `/brokers/ids`.
     pub brokers: Vec<BrokerReport>,
+    /// How far the restarts of the brokers are.
+    #[serde(default)]
+    pub modes: BrokerModes,
     /// How each live broker in ZooKeeper mode is served, as measured; `None` unless this controller leads and
     /// everything is copied.
     pub served: Option<Vec<ServedReport>>,
@@ -159,6 +164,23 @@ pub struct FinalizeReport {
     pub end_offset: i64,
     /// Whether the migration had been finalized before.
     pub already: bool,
+    /// What a dry run found; `None` if the migration is finalized.
+    pub checked: Option<FinalizeChecks>,
+}
+
+/// What an operator should see before a finalization that nothing blocks.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FinalizeChecks {
+    /// The cluster's id.
+    pub cluster_id: String,
+    /// ZooKeeper's connect string.
+    pub zookeeper: String,
+    /// How many znodes were compared with the log; none differs.
+    pub compared: u64,
+    /// The brokers.
+    pub modes: BrokerModes,
+    /// Controllers that don't respond, a sentence for each.
+    pub out_of_step: Vec<String>,
 }
 
 /// The gate before the log: how far ZooKeeper may be behind, and which changes wait for it.
@@ -399,6 +421,7 @@ impl StatusReport {
         if self.zookeeper_may_go {
             lines.push("the migration is finalized: ZooKeeper is no longer written to and can be shut down".to_owned());
         }
+        lines.extend(self.modes.line());
         lines.push(format!("cluster {}, node {}, {}", self.cluster_id, self.node_id, self.data_dir));
         if let Some(zookeeper) = &self.zookeeper {
             lines.push(format!("ZooKeeper {zookeeper}"));
@@ -703,6 +726,7 @@ mod tests {
     #[test]
     fn a_status_names_what_nobody_serves() {
         let status = StatusReport {
+            modes: BrokerModes::default(),
             driver_state: "DUAL_WRITE".into(),
             migration_state: "MIGRATION".into(),
             reason: Some("one\ntwo".into()),

@@ -134,7 +134,8 @@ impl RollReport {
         let mut ready = if waiting_for.is_empty() { ids(&remaining) } else { Vec::new() };
         ready.retain(|id| question.despite_partitions || !without.contains(id));
         let meant: Vec<i32> = ready.iter().copied().filter(|id| question.is_about(*id)).collect();
-        let together = together(image, &min_in_sync, &meant, question.at_once);
+        let rack = |id: i32| image.cluster().broker(NodeId(id)).and_then(|broker| broker.rack.as_deref());
+        let together = together(image, rack, &min_in_sync, &meant, question.at_once);
         Self {
             in_kraft_mode: new.iter().map(|(id, _)| id.0).collect(),
             remaining: ids(&remaining),

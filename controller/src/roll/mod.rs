@@ -10,3 +10,4 @@ pub use self::look::{RollQuestion, RollReport, Standing, without_spare_replica};
 pub(crate) use self::permits::Permits;
 pub use self::restarts::BeforeRestart;
 pub(crate) use self::restarts::Restarts;
+pub use self::together::{Schedule, schedule};

@@ -1,22 +1,27 @@
 //! Finds brokers that may be restarted at the same time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
+use serde::Serialize;
 
-use super::look::MinInSync;
+use super::look::{MinInSync, RollQuestion, without_spare_replica};
 
 /// Brokers of one rack that may all be down at the same time, at most `at_most`: the first of `ready`, and others beside
 /// which every partition can still be written. Brokers without a rack count as one rack.
 ///
 /// Each of `ready` may be down alone, and every replica is in sync.
-pub(super) fn together(image: &MetadataImage, min_in_sync: &MinInSync<'_>, ready: &[i32], at_most: usize) -> Vec<i32> {
+pub(super) fn together<'a>(
+    image: &MetadataImage,
+    rack: impl Fn(i32) -> Option<&'a str>,
+    min_in_sync: &MinInSync<'_>,
+    ready: &[i32],
+    at_most: usize,
+) -> Vec<i32> {
     let Some(first) = ready.first() else { return Vec::new() };
     if at_most <= 1 {
         return vec![*first];
     }
-    let rack = |id: i32| image.cluster().broker(NodeId(id)).and_then(|broker| broker.rack.as_deref());
     let mut chosen: BTreeSet<i32> = ready.iter().copied().filter(|id| rack(*id) == rack(*first)).collect();
     // One walk is enough, because a partition that can do without some brokers can do without fewer of them.
     for (topic, name) in image.topics().iter() {
@@ -34,23 +39,48 @@ pub(super) fn together(image: &MetadataImage, min_in_sync: &MinInSync<'_>, ready
     chosen.into_iter().take(at_most).collect()
 }
 
+/// The order in which brokers will be restarted, if nothing fails.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Schedule {
+    /// Brokers that are restarted at the same time, one group after the other.
+    pub groups: Vec<Vec<i32>>,
+    /// Brokers that can't be spared, because some of their partitions have too few replicas.
+    pub held_back: Vec<i32>,
+}
+
+/// Plans the restarts of all brokers in `racks`, which has the rack of each.
+pub fn schedule(image: &MetadataImage, racks: &BTreeMap<i32, Option<String>>, question: &RollQuestion) -> Schedule {
+    let needed: BTreeSet<i32> = match question.despite_partitions {
+        true => BTreeSet::new(),
+        false => without_spare_replica(image, question.min_in_sync)
+            .flat_map(|(_, _, partition)| partition.replicas.iter().map(|id| id.0))
+            .collect(),
+    };
+    let (held_back, mut ready): (Vec<i32>, Vec<i32>) =
+        racks.keys().filter(|id| question.is_about(**id)).partition(|id| needed.contains(id));
+    let min_in_sync = MinInSync::of(image, question.min_in_sync);
+    let rack = |id: i32| racks.get(&id)?.as_deref();
+    let mut groups = Vec::new();
+    while !ready.is_empty() {
+        let group = together(image, rack, &min_in_sync, &ready, question.at_once);
+        ready.retain(|id| !group.contains(id));
+        groups.push(group);
+    }
+    Schedule { groups, held_back }
+}
+
 #[cfg(test)]
 mod tests {
-    use metadata_core::id::{KRaftLeaderEpoch, Offset, PartitionId, Position, TimestampMs, TopicId};
+    use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, PartitionId, Position, TimestampMs, TopicId};
     use metadata_core::image::MetadataDelta;
-    use metadata_core::record::{MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord};
+    use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord};
     use metadata_core::uuid::Uuid;
 
     use super::*;
 
     const TOPIC: TopicId = TopicId(Uuid::from_u64_pair(1, 1));
 
-    /// Six brokers; brokers 0, 2 and 4 are in rack `a`, the others in `b`.
-    fn image(racks: bool, partitions: &[&[i32]]) -> MetadataImage {
-        let broker = |id: i32| -> MetadataRecord {
-            let rack = racks.then(|| if id % 2 == 0 { "a" } else { "b" }.to_owned());
-            RegisterBrokerRecord { broker_id: NodeId(id), rack, ..Default::default() }.into()
-        };
+    fn image(partitions: &[&[i32]]) -> MetadataImage {
         let partition = |(number, replicas): (usize, &&[i32])| -> MetadataRecord {
             let replicas: Vec<_> = replicas.iter().copied().map(NodeId).collect();
             let partition_id = PartitionId(i32::try_from(number).unwrap());
@@ -66,7 +96,7 @@ mod tests {
         };
         let topic = TopicRecord { name: "t".to_owned(), topic_id: TOPIC, ..Default::default() };
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
-        let records = (0..6).map(broker).chain([topic.into()]).chain(partitions.iter().enumerate().map(partition));
+        let records = std::iter::once(topic.into()).chain(partitions.iter().enumerate().map(partition));
         records.for_each(|record| delta.replay(&record).unwrap());
         delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(9) }, TimestampMs(0))
     }
@@ -88,8 +118,22 @@ mod tests {
             ("too few in any case", true, &[&[2, 4]], &[0, 2, 4], 9, 2, &[0, 2]),
         ];
         for (what, racks, partitions, ready, at_most, min_in_sync, expected) in rows {
-            let image = image(racks, partitions);
-            assert_eq!(together(&image, &MinInSync::of(&image, Some(min_in_sync)), ready, at_most), expected, "{what}");
+            let image = image(partitions);
+            // Brokers 0, 2 and 4 are in rack `a`, the others in `b`.
+            let rack = |id: i32| racks.then(|| if id % 2 == 0 { "a" } else { "b" });
+            let chosen = together(&image, rack, &MinInSync::of(&image, Some(min_in_sync)), ready, at_most);
+            assert_eq!(chosen, expected, "{what}");
         }
+    }
+
+    #[test]
+    fn every_broker_has_its_turn_rack_by_rack_and_those_that_are_needed_are_named() {
+        let image = image(&[&[0, 1, 2], &[3, 4, 5], &[6]]);
+        let racks: BTreeMap<_, _> = (0..7).map(|id| (id, Some(format!("rack {}", id % 3)))).collect();
+        let question = |at_once| RollQuestion { at_once, min_in_sync: Some(2), ..RollQuestion::default() };
+        let planned = schedule(&image, &racks, &question(9));
+        assert_eq!((planned.groups, planned.held_back), (vec![vec![0, 3], vec![1, 4], vec![2, 5]], vec![6]));
+        let one_by_one = schedule(&image, &racks, &RollQuestion { despite_partitions: true, ..question(1) });
+        assert_eq!((one_by_one.groups.len(), one_by_one.held_back.len()), (7, 0));
     }
 }

@@ -7,15 +7,16 @@ use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::log::MetadataLog as _;
 use metadata_core::record::ZkMigrationState;
-use migration::State;
+use migration::{State, Status};
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::failure::{Failure, blocking};
+use crate::failure::{Failure, blocking, in_words};
 use crate::hand_over::KAFKA_PROPERTIES;
 use crate::process::Controller;
 use crate::quorum::lead;
 use crate::report::refusal::reasons_of;
+use crate::report::sentence;
 use crate::report::served::ServedReport;
 use crate::roll::{BeforeRestart, RollQuestion, RollReport};
 use crate::takeover::one_restart::not_taken_over_by_go;
@@ -23,6 +24,9 @@ use crate::takeover::{GoOrder, Standing, Verdict};
 
 /// How often the state is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// How long a dry run waits for a controller that has only just started to look at the brokers.
+const CHECKED_WITHIN: Duration = Duration::from_secs(10);
 
 /// The result of a takeover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,8 +85,8 @@ impl Controller {
         Ok(restarts.look(&self.log.image(), id, controller.await?).await)
     }
 
-    /// Allows brokers to be restarted now, or to be started if they are down. `by` says who restarts them; whoever asks
-    /// again for the same brokers keeps the permit.
+    /// Allows brokers to be restarted now, or to be started if they are down. `by` says who restarts them; an operator who
+    /// asks again for the same brokers keeps the permit.
     ///
     /// # Errors
     /// This controller does not lead, the brokers can't be spared now, or another operator is restarting brokers.
@@ -173,6 +177,41 @@ impl Controller {
                 taken_over = Some(self.report());
             }
         }
+    }
+
+    /// Checks everything that [`Self::go`] checks before its first write, and takes nothing over.
+    ///
+    /// # Errors
+    /// This controller does not lead, the brokers were already taken over, or something is in the way.
+    pub async fn check_go(&self) -> Result<GoReport, Failure> {
+        lead(&self.log).await?;
+        if self.takeover.is_none() {
+            return Err(not_taken_over_by_go(self.rules.serves));
+        }
+        let state = self.log.image().zk_migration_state();
+        if !self.is_proved() || matches!(state, ZkMigrationState::Migration | ZkMigrationState::PostMigration) {
+            return Err(Failure::blocked("there is nothing to check: `go` has already been run")
+                .next("`zk2kraft status` shows how far the migration is"));
+        }
+        let refused = |reasons: Vec<String>| {
+            Failure::blocked("the brokers can't be taken over now")
+                .whys(reasons)
+                .next("fix these problems, then run the same command again")
+        };
+        let is_ready = |now: &Status| {
+            let awaits_go = now.assessment.as_ref().is_some_and(|brokers| brokers.awaits_go());
+            now.state == State::WaitForBrokers && now.reason.is_some() && now.blocked_by.is_none() && awaits_go
+        };
+        let mut status = self.watch();
+        if !timeout(CHECKED_WITHIN, status.wait_for(is_ready)).await.is_ok_and(|ready| ready.is_ok()) {
+            let now = status.borrow();
+            let doing = format!("the controller is still {}", sentence(now.state, now.decision));
+            return Err(refused(if now.reason.is_some() { reasons_of(&now) } else { vec![doing] }));
+        }
+        migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(in_words(&error)))?;
+        let listeners =
+            status.borrow().brokers.values().flat_map(|it| it.endpoints.keys().cloned()).collect::<BTreeSet<_>>();
+        Ok(GoReport { without_controller: &listeners - &self.found_at, ..self.report() })
     }
 
     fn report(&self) -> GoReport {

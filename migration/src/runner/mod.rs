@@ -367,7 +367,8 @@ impl Migration {
                     tracing::warn!(state = %self.driver.state, warning, "the migration goes on");
                 }
                 if let Some(reason) = self.told.1.as_ref().filter(|reason| before.1.as_ref() != Some(reason)) {
-                    tracing::warn!(state = %self.driver.state, reason = reason.to_string(), "waiting");
+                    // The first line says what is wrong. The status also has the details and the advice.
+                    tracing::warn!(state = %self.driver.state, reason = reason.to_string().lines().next(), "waiting");
                 }
             }
             Effect::Finalize => {
@@ -527,7 +528,13 @@ impl Migration {
             blockers(image, brokers.borrow().known(), peers, options)
         };
         let projection = Arc::clone(&self.shared.projection);
-        Some(Request::Finalize(FinalizeRequest { guard: Box::new(guard), projection, epoch, answer }))
+        Some(Request::Finalize(FinalizeRequest {
+            guard: Box::new(guard),
+            projection,
+            epoch,
+            dry_run: options.dry_run,
+            answer,
+        }))
     }
 
     /// Passes a request on to the dual writer. If its channel is full or closed, the request is dropped, which informs
@@ -662,7 +669,7 @@ async fn finalization_answered(finalizing: &mut Option<Finalizing>) -> (Option<K
         // The request was dropped. If the dual writer had ended, its final result would have come first, so its channel
         // was full.
         Err(_) => Some(Event::FinalizationRefused(vec!["dual-write has too many other requests now".to_owned()])),
-        Ok(Ok(Finalization::Done(_))) => None,
+        Ok(Ok(Finalization::Done(_) | Finalization::Possible { .. })) => None,
     };
     (*epoch, event)
 }

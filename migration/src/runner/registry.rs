@@ -5,8 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use broker_registry::{
-    Assessment, BrokerSessions, ClusterView, Presence, Readiness, RegisterBy, RegistrySettings, Service, UnreadyReason,
-    assess,
+    Assessment, BrokerSessions, ClusterView, Presence, RegisterBy, RegistrySettings, Service, assess,
 };
 use futures::future::BoxFuture;
 use metadata_core::brokers::BrokerPresence;
@@ -178,10 +177,7 @@ impl Registry {
 
     /// Whether there are brokers that could be taken over, but wait for the operator's go.
     pub(super) fn waits_for_go(&self, image: &MetadataImage) -> bool {
-        match self.assess_now(image).map(|assessment| assessment.verdict) {
-            Some(Readiness::Waiting(unready)) => unready.iter().any(|broker| broker.reason == UnreadyReason::AwaitsGo),
-            Some(Readiness::Ready { .. }) | None => false,
-        }
+        self.assess_now(image).is_some_and(|assessment| assessment.awaits_go())
     }
 
     /// The same, regardless of whether they take what they are sent, and of the operator's go.

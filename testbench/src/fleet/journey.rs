@@ -50,7 +50,7 @@ impl Journey<'_> {
         let leadership = self.is_still_led(leadership).await?;
         if restarts.is_none() {
             let began = Instant::now();
-            if self.controllers.verb("finalize", &[]).await?.is_some() {
+            if self.controllers.verb("finalize", &["--yes"]).await?.is_some() {
                 self.report.finalize_seconds = Some(began.elapsed().as_secs_f64());
                 self.knows_all("the migration is finalized").await?;
                 self.is_still_led(leadership).await?;

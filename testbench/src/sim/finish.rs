@@ -74,7 +74,7 @@ impl World {
             }
             let Some(node) = self.quorum.leader().leader.and_then(|leader| self.nodes.get(&leader)) else { continue };
             let handle = node.handle.clone();
-            let despite_brokers = FinalizeOptions { despite_brokers: true };
+            let despite_brokers = FinalizeOptions { despite_brokers: true, dry_run: false };
             let asked = tokio::spawn(async move { handle.finalize(despite_brokers).await });
             while !asked.is_finished() && Instant::now() < deadline && self.broken.is_none() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
@@ -85,6 +85,7 @@ impl World {
             }
             match asked.await.map_err(|error| error.to_string())? {
                 Ok(Finalization::Done(_)) => {}
+                Ok(Finalization::Possible { .. }) => return Err("a finalization was taken for a dry run".to_owned()),
                 Ok(Finalization::Refused(blockers)) => {
                     let strangers = self.disturbed || !self.foreign.is_empty();
                     if strangers && blockers.iter().all(|blocker| matches!(blocker, Blocker::Divergent { .. })) {

@@ -20,6 +20,8 @@ enum What {
     Zookeeper,
     /// The jars of Apache Kafka 3.9
     Kafka,
+    /// The jars of Apache Kafka 4
+    Kafka4,
 }
 
 pub(crate) fn run(args: &Args, shell: &Shell) -> VerbResult {
@@ -28,6 +30,7 @@ pub(crate) fn run(args: &Args, shell: &Shell) -> VerbResult {
         let (found, missing) = match what {
             What::Zookeeper => (find_zookeeper(&say).map(drop), "no ZooKeeper was found"),
             What::Kafka => (Kafka::find(Release::V3_9, &say).map(drop), "no Kafka was found"),
+            What::Kafka4 => (Kafka::find(Release::V4, &say).map(drop), "no Kafka was found"),
         };
         found.map_err(|reason| Failure::failed(missing).why(reason.to_string()))?;
     }

@@ -33,7 +33,7 @@ async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_m
     cluster.get("change", &["random", "--count", "50", "--seed", "3"]).await;
 
     // Brokers have replicas, but none is registered in KRaft mode.
-    let refused = cluster.ask("finalize", &[]).await;
+    let refused = cluster.ask("finalize", &["--yes"]).await;
     assert_eq!(refused.code, Some(3), "{refused:#?}");
     for id in &cluster.manifest.brokers {
         assert!(reasons(&refused.object).contains(&format!("broker {id} has ")), "{refused:#?}");
@@ -49,12 +49,18 @@ async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_m
         .multi(vec![ZkOp::create(stray, r#"{"version":1,"config":{"retention.ms":"7"}}"#, ZkAcl::world_all())])
         .await
         .unwrap();
-    let refused = cluster.ask("finalize", &["--despite-brokers"]).await;
+    let refused = cluster.ask("finalize", &["--yes", "--despite-brokers"]).await;
     assert_eq!(refused.code, Some(3), "{refused:#?}");
     assert!(reasons(&refused.object).contains(stray), "{refused:#?}");
     session.multi(vec![ZkOp::delete(stray, None)]).await.unwrap();
 
-    let done = cluster.get("finalize", &["--despite-brokers"]).await;
+    // Neither a dry run nor a command that can't ask for confirmation ends the migration.
+    let checked = cluster.get("finalize", &["--dry-run", "--despite-brokers"]).await;
+    assert!(checked["checked"]["compared"].as_u64() > Some(50), "{checked:#?}");
+    let unasked = cluster.ask("finalize", &["--despite-brokers"]).await;
+    assert_eq!((unasked.code, &unasked.object["next"][0]), (Some(2), &"add --yes".into()), "{unasked:#?}");
+
+    let done = cluster.get("finalize", &["--yes", "--despite-brokers"]).await;
     assert_eq!(done["already"], false);
     let before = written_by(session.as_ref()).await;
     assert!(before.len() > 50, "{} znodes", before.len());
@@ -80,7 +86,7 @@ async fn without_a_process_it_catches_up_first_and_then_zookeeper_may_be_switche
     cluster.get("change", &["random", "--count", "20", "--seed", "3"]).await;
     running.kill().await;
     let config = cluster.path("kafka.properties");
-    let done = cluster.get("finalize", &["--despite-brokers", "--zookeeper-config", &config]).await;
+    let done = cluster.get("finalize", &["--yes", "--despite-brokers", "--zookeeper-config", &config]).await;
     assert_eq!(done["already"], false);
     let status = cluster.get("status", &[]).await;
     assert_eq!((&status["migration_state"], &status["zookeeper_may_go"]), (&"POST_MIGRATION".into(), &true.into()));

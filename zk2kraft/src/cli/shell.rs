@@ -48,6 +48,11 @@ impl Shell {
         }
     }
 
+    /// The same, after the time of day.
+    pub fn say_with_time(&self, line: impl Display) {
+        self.say(format_args!("{}  {line}", chrono::Local::now().format("%H:%M:%S")));
+    }
+
     /// A message on the way: on stderr.
     pub fn note(&self, line: impl Display) {
         log::remark(&line);
@@ -61,7 +66,7 @@ impl Shell {
         }
     }
 
-    /// A progress bar, or lines where there is no terminal. `total` is the number of `unit`s to do.
+    /// A progress bar, or lines where there is no terminal. `total` is the number of `unit`s to do; 0 if it is unknown.
     pub fn progress(&self, label: &'static str, unit: &'static str, total: u64) -> Progress {
         Progress::start(&BARS, label, unit, total)
     }

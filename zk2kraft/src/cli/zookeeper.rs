@@ -19,14 +19,14 @@ use super::shell::Shell;
 #[derive(Debug, Clone, Default, Args)]
 pub struct ZooKeeperArgs {
     /// ZooKeeper's servers, and the chroot after the last one; overrides zookeeper.connect in the configuration file
-    #[arg(long, value_name = "HOST:PORT[,..][/chroot]", help_heading = "ZooKeeper")]
+    #[arg(long, value_name = "HOST:PORT[,..][/chroot]")]
     pub zookeeper: Option<ConnectString>,
 
     /// A Kafka configuration file with zookeeper.connect, timeouts, zookeeper.ssl.*, password.encoder.* and the like
     ///
     /// A controller that serves brokers also reads the settings of a Kafka controller from it: authorizer.class.name,
     /// super.users, delegation.token.*, num.partitions and so on, and the security protocol and users of the controllers' listener.
-    #[arg(long, value_name = "FILE", help_heading = "ZooKeeper")]
+    #[arg(long, value_name = "FILE")]
     pub zookeeper_config: Option<PathBuf>,
 }
 

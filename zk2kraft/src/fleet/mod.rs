@@ -24,7 +24,8 @@ use tokio::time::{Instant, sleep, timeout};
 pub use self::agree::{Agreement, logs_agree};
 pub use self::member::{Ended, MemberProcess};
 pub use self::place::{FleetMember, data_dir, leader_dir, look_in, members_in};
-pub use self::reach::{Controllers, ControllersArgs, Place};
+pub(crate) use self::reach::REACH;
+pub use self::reach::{Asked, Controllers, ControllersArgs, Place};
 pub use self::view::{FleetView, MemberView};
 
 /// The pause between two looks at a fleet.

@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use controller::StatusReport;
-use controller::control::{NoAnswer, Request, ask, ask_over};
+use controller::control::{NoAnswer, Progressed, Request, ask, ask_over};
 use controller::failure::Failure;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use serde::de::DeserializeOwned;
@@ -20,16 +20,19 @@ use super::{ANSWER_WITHIN, leader_dir};
 /// How long a machine may take to answer: a login with ssh can be slow.
 const REACHED_WITHIN: Duration = Duration::from_secs(30);
 
+/// How other machines are reached by default.
+pub(crate) const REACH: &str = "ssh {host}";
+
 /// Where the controllers are, for verbs that ask a running one.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ControllersArgs {
     /// The active controller's data directory, or the parent folder of several. For controllers on other machines name
     /// these, too: one,two,three:/var/lib/zk2kraft
     #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
     /// How to run a program on another machine; {host} stands for its name in --data-dir
-    #[arg(long, value_name = "COMMAND", default_value = "ssh {host}")]
-    reach: String,
+    #[arg(long, value_name = "COMMAND", default_value = REACH)]
+    pub(crate) reach: String,
 }
 
 /// A controller that can be asked.
@@ -52,14 +55,23 @@ impl ControllersArgs {
         Self { data_dir: data_dir.to_owned(), reach: String::new() }
     }
 
+    /// The directory, if it is on this machine.
+    pub fn local(&self) -> Option<&Path> {
+        self.machines().is_none().then_some(&self.data_dir)
+    }
+
+    /// The other machines, separated by commas, and the directory there; `None` if it is on this one.
+    fn machines(&self) -> Option<(&str, &str)> {
+        // As for scp, a colon before the first slash ends the name of a machine.
+        self.data_dir.to_str()?.split_once(':').filter(|(hosts, _)| !hosts.contains('/'))
+    }
+
     /// The places of the controllers on other machines; `None` if they are on this one.
     ///
     /// # Errors
     /// The directory's name would not arrive there as it is.
     fn elsewhere(&self) -> Result<Option<Vec<Place>>, Failure> {
-        // As for scp, a colon before the first slash ends the name of a machine.
-        let named = self.data_dir.to_str().and_then(|text| text.split_once(':'));
-        let Some((hosts, dir)) = named.filter(|(hosts, _)| !hosts.contains('/')) else { return Ok(None) };
+        let Some((hosts, dir)) = self.machines() else { return Ok(None) };
         let is_plain = |text: &str| {
             !text.is_empty() && text.chars().all(|char| char.is_ascii_alphanumeric() || "/._-@:+=~[]".contains(char))
         };
@@ -96,7 +108,8 @@ impl ControllersArgs {
         }
         Err(Failure::blocked("no controller leads")
             .whys(reasons)
-            .next("start the missing controllers, or wait for an election; --data-dir must name all machines"))
+            .next("start the missing controllers, or wait for an election; --data-dir must name all machines")
+.next("after a rollback or a hand-over they have stopped for good: run this on one of their machines, with its directory"))
     }
 }
 
@@ -138,28 +151,57 @@ impl std::fmt::Display for Place {
     }
 }
 
+/// What came of a request.
+pub enum Asked<'a, T> {
+    /// The controller's answer.
+    Answer(T),
+    /// No controller runs in this directory.
+    NotRunning(&'a Path),
+}
+
 impl Place {
     /// Sends a request to the controller there.
     ///
     /// # Errors
     /// The controller's own failure; or there is no answer, and then it is unknown whether it did what was asked.
     pub async fn ask<T: DeserializeOwned>(&self, request: &Request) -> Result<T, Failure> {
+        match self.ask_if_running(request, |_| {}).await? {
+            Asked::Answer(answer) => Ok(answer),
+            Asked::NotRunning(data_dir) => {
+                Err(Failure::failed(format!("no controller runs in {}", data_dir.display()))
+                    .next("start it with `zk2kraft migrate`, then run this again"))
+            }
+        }
+    }
+
+    /// The same, for verbs that can do the work themselves in a directory on this machine.
+    ///
+    /// # Errors
+    /// As [`Self::ask`].
+    pub async fn ask_if_running<T: DeserializeOwned>(
+        &self,
+        request: &Request,
+        progress: impl FnMut(Progressed),
+    ) -> Result<Asked<'_, T>, Failure> {
         match self {
-            Self::Here(data_dir) => ask(data_dir, request, |_| {}).await?.ok_or_else(|| {
-                Failure::failed(format!("no controller runs in {}", data_dir.display()))
-                    .next("start it again, then run this again")
-            }),
+            Self::Here(data_dir) => {
+                Ok(ask(data_dir, request, progress).await?.map_or(Asked::NotRunning(data_dir), Asked::Answer))
+            }
             Self::There { host, command } => {
                 let (stream, mut child) =
                     start(command).map_err(|error| Failure::failed(format!("can't run {command}")).because(&error))?;
                 let answer = match request {
-                    Request::Status => timeout(REACHED_WITHIN, ask_over(stream, request, |_| {})).await,
-                    _ => Ok(ask_over(stream, request, |_| {}).await),
+                    Request::Status => timeout(REACHED_WITHIN, ask_over(stream, request, progress)).await,
+                    _ => Ok(ask_over(stream, request, progress).await),
                 };
                 match answer {
-                    Ok(Ok(answer)) => Ok(answer),
+                    Ok(Ok(answer)) => Ok(Asked::Answer(answer)),
                     Ok(Err(NoAnswer::Failed(failure))) => Err(failure),
-                    Ok(Err(NoAnswer::Lost(reason))) => Err(not_reached(host, command, &reason, said(&mut child).await)),
+                    Ok(Err(NoAnswer::Lost(reason))) => {
+                        let failure = not_reached(host, command, &reason, said(&mut child).await);
+                        let unknown = "it may have done what you asked all the same: `zk2kraft status` shows it";
+                        Err(if request.goes_on() { failure.why(unknown) } else { failure })
+                    }
                     Err(_) => {
                         let reason = format!("there was no answer within {} s", REACHED_WITHIN.as_secs());
                         Err(not_reached(host, command, &reason, String::new()))

@@ -245,7 +245,7 @@ pub(super) fn too_few_replicas(
     ];
     let found = rows.into_iter().flat_map(|(Topics { names, brokers }, what, remedy)| {
         let cause = format!(
-            "{what}, so clients can't write while its broker restarts. Brokers that `next` will hold back: {}",
+            "{what}, so clients can't write while its broker restarts; `roll` and `next` will hold back {} of the brokers",
             brokers.len()
         );
         let remedy = format!("{remedy}; or accept the pause, with `next --despite-partitions`");

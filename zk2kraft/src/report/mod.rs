@@ -4,17 +4,21 @@
 //! [`Report`] is the content, also as JSON within the page; [`page`] renders it.
 
 mod account;
+mod operators;
 mod page;
-mod plan;
+mod runbook;
 mod timeline;
 
+use controller::audit::Entry;
 use controller::finding::{Finding, Severity};
 use serde::Serialize;
 
+use crate::plan::Runbook;
 use crate::rehearse::RehearsalReport;
 
 pub use self::account::{MigrationAccount, Stage};
 pub use self::page::page;
+pub use self::runbook::runbook_page;
 pub use self::timeline::{Event, What};
 
 /// The content of the report.
@@ -34,6 +38,12 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// Whether each broker is first restarted with migration settings.
     pub migration_mode: bool,
+    /// What will be done; `None` once the migration has begun.
+    pub plan: Option<Runbook>,
+    /// What operators have asked for, in order.
+    pub audit: Vec<Entry>,
+    /// The files from which that was read.
+    pub audit_logs: Vec<String>,
     /// The result of the rehearsal; `None` if there was none.
     pub rehearsal: Option<RehearsalReport>,
     /// What was done so far; `None` before the migration.

@@ -6,10 +6,12 @@ use controller::finding::{Finding, Group, Severity, Thing, grouped, named};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use metadata_core::id::NodeId;
 
-use super::plan::{steps, way_back};
+use super::operators::by_whom;
+use super::runbook::in_short;
 use super::timeline::{What, spans};
 use super::{MigrationAccount, Report, Stage};
 use crate::digest::FamilyDigest;
+use crate::plan::{RETURN_BROKERS, ROLLBACK};
 use crate::rehearse::{ActReport, RehearsalReport};
 
 const STYLE: &str = include_str!("style.css");
@@ -25,6 +27,33 @@ pub fn page(report: &Report) -> String {
     let title = format!("From ZooKeeper to KRaft: {}", name.as_ref().unwrap_or(cluster_id));
     // Before the copy everything is still ahead, whether the controllers run or not.
     let begun = migration.as_ref().filter(|migration| migration.stage != Stage::Prepared);
+    let body = html! {
+        p.soft {
+            "Cluster " code { (cluster_id) }
+            @if let Some(zookeeper) = zookeeper { ", ZooKeeper " code { (zookeeper) } }
+            ", " (made)
+        }
+        (verdict(report, begun))
+        @if let Some(migration) = begun {
+            (account(migration))
+            (by_whom(report))
+            (remains(migration, findings))
+            h2 { "The way back" }
+            p { (words(&way_back(migration))) }
+        } @else {
+            h2 { "Findings" }
+            (found(findings))
+            @if let Some(runbook) = &report.plan { (in_short(runbook)) }
+            @if let Some(rehearsal) = rehearsal { (rehearsed(rehearsal)) }
+        }
+        footer { "Made by zk2kraft " (version) ". This file also has the report as JSON, in the element " code { "report" } "." }
+        script type="application/json" id="report" { (PreEscaped(json)) }
+    };
+    framed(&title, &body)
+}
+
+/// A whole page around its body.
+pub(super) fn framed(title: &str, body: &Markup) -> String {
     let markup = html! {
         (DOCTYPE)
         html lang="en" {
@@ -36,26 +65,7 @@ pub fn page(report: &Report) -> String {
             }
             body {
                 h1 { (title) }
-                p.soft {
-                    "Cluster " code { (cluster_id) }
-                    @if let Some(zookeeper) = zookeeper { ", ZooKeeper " code { (zookeeper) } }
-                    ", " (made)
-                }
-                (verdict(report, begun))
-                @if let Some(migration) = begun {
-                    (account(migration))
-                    (remains(migration, findings))
-                    h2 { "The way back" }
-                    p { (words(&way_back(migration))) }
-                } @else {
-                    h2 { "Findings" }
-                    (found(findings))
-                    h2 { "What will be done" }
-                    (table(&["Step", "What clients notice", "How to go back"], &steps(report)))
-                    @if let Some(rehearsal) = rehearsal { (rehearsed(rehearsal)) }
-                }
-                footer { "Made by zk2kraft " (version) ". This file also has the report as JSON, in the element " code { "report" } "." }
-                script type="application/json" id="report" { (PreEscaped(json)) }
+                (body)
             }
         }
     };
@@ -120,19 +130,31 @@ fn progress(migration: &MigrationAccount) -> String {
     }
 }
 
-const MINUTES: &str = "%Y-%m-%d %H:%M UTC";
-const SECONDS: &str = "%Y-%m-%d %H:%M:%S UTC";
+/// How to go back from where a migration is.
+fn way_back(migration: &MigrationAccount) -> String {
+    match migration.stage {
+        Stage::Prepared => "Stop the controllers: nothing was changed.".to_owned(),
+        Stage::UnderWay if migration.in_kraft_mode.is_empty() => format!("To go back: {ROLLBACK}."),
+        Stage::UnderWay => format!("To go back: {RETURN_BROKERS}."),
+        Stage::Finished => "There is none since the migration was finalized.".to_owned(),
+        Stage::RollingBack => "Run `zk2kraft rollback` again: it finishes what it began.".to_owned(),
+        Stage::RolledBack => "This was done: the brokers are as they were before the migration.".to_owned(),
+    }
+}
 
-fn utc(ms: i64, format: &str) -> String {
+const MINUTES: &str = "%Y-%m-%d %H:%M UTC";
+pub(super) const SECONDS: &str = "%Y-%m-%d %H:%M:%S UTC";
+
+pub(super) fn utc(ms: i64, format: &str) -> String {
     DateTime::from_timestamp_millis(ms).unwrap_or_default().format(format).to_string()
 }
 
 /// Text with the parts between backticks as code.
-fn words(text: &str) -> Markup {
+pub(super) fn words(text: &str) -> Markup {
     html! { @for (number, part) in text.split('`').enumerate() { @if number % 2 == 1 { code { (part) } } @else { (part) } } }
 }
 
-fn table<const N: usize>(head: &[&str; N], rows: &[[String; N]]) -> Markup {
+pub(super) fn table<const N: usize>(head: &[&str; N], rows: &[[String; N]]) -> Markup {
     html! {
         div.wide { table.stacks {
             thead { tr { @for cell in head { th { (cell) } } } }

@@ -13,10 +13,3 @@ mod kafka;
 pub(crate) mod prepare;
 
 pub use self::kafka::ask_kafka;
-
-/// Who restarts brokers from here, for other operators: for example `root@ops1`.
-pub(crate) fn operator() -> String {
-    let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|name| std::env::var(name).ok());
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    format!("{}@{}", user.as_deref().unwrap_or("an operator"), host.trim())
-}

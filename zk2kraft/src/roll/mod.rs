@@ -17,6 +17,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use chrono::Local;
+use controller::audit::operator;
 use controller::control::Request;
 use controller::failure::{Exit, Failure};
 use controller::roll::{BeforeRestart, RollQuestion, RollReport};
@@ -36,7 +37,6 @@ use crate::fleet::{Controllers, ControllersArgs};
 use crate::restart::back::{missing, no_such_broker};
 use crate::restart::checks::not_started;
 use crate::restart::disks::Disks;
-use crate::restart::operator;
 use crate::restart::prepare::{Checks, Prepared, prepare};
 
 /// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
@@ -168,16 +168,20 @@ impl<'a> Roll<'a> {
                     rolled.in_kraft_mode.clone_from(&roll.in_kraft_mode);
                     rolled.remaining.clone_from(&roll.remaining);
                     for warning in roll.renewed.iter().filter(|it| !warned.contains(*it)).cloned().collect::<Vec<_>>() {
-                        self.say(format_args!("WARNING: {warning}"));
+                        self.shell.say_with_time(format_args!("WARNING: {warning}"));
                         warned.insert(warning);
                     }
                     if !restarted.is_empty() && are_back(&roll, &restarted)? {
                         let ids: Vec<i32> = std::mem::take(&mut restarted).into_iter().collect();
                         pace.add(ids.len(), began.elapsed());
                         let time = in_words(began.elapsed());
-                        self.say(format_args!("{} back after {time}. {}", are(&ids), progress(&roll, pace)));
+                        self.shell.say_with_time(format_args!(
+                            "{} back after {time}. {}",
+                            are(&ids),
+                            progress(&roll, pace)
+                        ));
                         if ids.iter().any(|id| !roll.as_before.contains_key(id)) {
-                            self.say(
+                            self.shell.say_with_time(
                                 "their listeners were not compared with before, because another controller leads now",
                             );
                         }
@@ -216,7 +220,7 @@ impl<'a> Roll<'a> {
                 }
             };
             if let Some(told) = waits.go_on(&reasons, within, Instant::now())? {
-                self.say(format_args!("waiting: {told}"));
+                self.shell.say_with_time(format_args!("waiting: {told}"));
             }
             if !restarted.is_empty() && renewed.elapsed() >= RENEWED_EVERY {
                 renewed = Instant::now();
@@ -249,7 +253,7 @@ impl<'a> Roll<'a> {
     async fn restart(&self, ready: &[Ready]) -> Result<(), Failure> {
         let ids: BTreeSet<i32> = ready.iter().map(|ready| ready.target.id.0).collect();
         let names = are(&ids.iter().copied().collect::<Vec<_>>());
-        self.say(format_args!("{names} being restarted into KRaft mode"));
+        self.shell.say_with_time(format_args!("{names} being restarted into KRaft mode"));
         let restarts = ready.iter().map(|ready| ready.target.restart(&self.order.restart, &ready.new));
         let mut restarts = pin!(join_all(restarts));
         let (began, mut renewed) = (Instant::now(), Instant::now());
@@ -269,7 +273,7 @@ impl<'a> Roll<'a> {
             }
             if renewed.elapsed() >= RENEWED_EVERY {
                 renewed = Instant::now();
-                self.say(format_args!("{names} still being restarted: the command has not ended"));
+                self.shell.say_with_time(format_args!("{names} still being restarted: the command has not ended"));
                 self.renew(&ids).await;
             }
         };
@@ -326,14 +330,9 @@ impl<'a> Roll<'a> {
             () = sleep(time) => {}
             () = self.interrupt.requested() => {
                 self.has_told_of_interrupt.set(true);
-                self.say("stopping as soon as every restarted broker is back; press Ctrl-C again to leave at once");
+                self.shell.say_with_time("stopping as soon as every restarted broker is back; press Ctrl-C again to leave at once");
             }
         }
-    }
-
-    /// Prints a line with the time of day.
-    fn say(&self, line: impl std::fmt::Display) {
-        self.shell.say(format_args!("{}  {line}", Local::now().format("%H:%M:%S")));
     }
 }
 

@@ -6,6 +6,8 @@ use controller::failure::Failure;
 use controller::{DataDir, Seen};
 
 use crate::cli::{Shell, ZooKeeper, ZooKeeperArgs};
+use crate::companion::KafkaDir;
+use crate::fleet::ControllersArgs;
 
 /// Opens the data directory that a verb was given.
 pub(super) fn open(data_dir: &Path) -> Result<DataDir, Failure> {
@@ -14,6 +16,11 @@ pub(super) fn open(data_dir: &Path) -> Result<DataDir, Failure> {
             .why("it has no meta.properties")
             .next("check --data-dir; `migrate` creates one")
     })
+}
+
+/// The directory, if it is on this machine and belongs to one of Apache Kafka's own controllers.
+pub(super) fn kafkas(controllers: &ControllersArgs) -> Result<Option<KafkaDir>, Failure> {
+    controllers.local().map_or(Ok(None), KafkaDir::at)
 }
 
 /// The ZooKeeper of such a verb. Flags must name it, because no controller runs that knows it.

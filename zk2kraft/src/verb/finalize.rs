@@ -1,23 +1,24 @@
 //! `zk2kraft finalize`: the migration's last step.
 
-use std::path::{Path, PathBuf};
+use std::io::{IsTerminal as _, stdin};
+use std::path::Path;
 use std::sync::Arc;
 
-use controller::control::{Request, ask};
-use controller::failure::Failure;
-use controller::{Controller, ControllerOptions, FinalizeReport, LogOnDisk, look_first};
+use controller::audit::{AuditLog, operator};
+use controller::control::Request;
+use controller::failure::{Failure, blocking};
+use controller::{Controller, ControllerOptions, DataDir, FinalizeChecks, FinalizeReport, LogOnDisk, look_first};
 use metadata_core::record::ZkMigrationState;
 
 use super::directory;
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs};
-use crate::fleet::leader_dir;
+use crate::fleet::{Asked, ControllersArgs};
 use crate::follow::{Followed, Until, follow};
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The controller's directory
-    #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    #[command(flatten)]
+    controllers: ControllersArgs,
 
     /// Used only if no process holds the directory, because a running controller knows its ZooKeeper
     #[command(flatten)]
@@ -28,21 +29,87 @@ pub struct Args {
     /// Meant for rehearsals on a copy of the ZooKeeper, never for a cluster in use.
     #[arg(long)]
     despite_brokers: bool,
+
+    /// Check everything, show what would be done, and let the migration go on
+    #[arg(long)]
+    dry_run: bool,
+
+    /// Don't ask for confirmation; required if standard input is not a terminal
+    #[arg(long, conflicts_with = "dry_run")]
+    yes: bool,
 }
 
-pub(crate) async fn run(mut args: Args, shell: &Shell) -> VerbResult {
-    args.data_dir = leader_dir(&args.data_dir).await?;
-    let request = Request::Finalize { despite_brokers: args.despite_brokers };
-    let report = match ask::<FinalizeReport>(&args.data_dir, &request, |_| {}).await? {
-        Some(report) => report,
-        None => by_itself(&args, shell).await?,
-    };
+pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+    let interrupt = Interrupt::listen()?;
+    let mut report = attempt(&args, !args.yes, &interrupt, shell).await?;
+    if let Some(checked) = &report.checked {
+        let lines = foretold(checked, args.despite_brokers);
+        if args.dry_run {
+            let outcome = lines.into_iter().fold(Outcome::done(), Outcome::say);
+            return Ok(outcome
+                .say("This was a dry run: nothing was finalized.")
+                .fields(crate::cli::fields_of(&report)));
+        }
+        lines.iter().for_each(|line| shell.note(line));
+        interrupt.unless_requested(confirm(shell)).await?;
+        // Everything is checked again, because the question may have been on the screen for an hour.
+        report = attempt(&args, false, &interrupt, shell).await?;
+    }
     let said = if report.already { "already finalized" } else { "finalized" };
     let outcome = Outcome::done()
         .say(format!("{said}: the log is in state POST_MIGRATION and ends at offset {}", report.end_offset))
         .say("ZooKeeper is no longer written to and can be shut down. This cannot be undone.");
     let fields = crate::cli::fields_of(&report);
     Ok(outcome.fields(fields))
+}
+
+fn foretold(checked: &FinalizeChecks, despite_brokers: bool) -> Vec<String> {
+    let FinalizeChecks { cluster_id, zookeeper, compared, modes, out_of_step } = checked;
+    let mut lines = vec![format!("The migration of cluster {cluster_id} can be finalized:")];
+    lines.extend(modes.line().map(|brokers| format!("  {brokers}")));
+    lines.push(format!("  {compared} znodes were compared with the log, and none differs"));
+    lines.extend(out_of_step.iter().map(|why| format!("  WARNING: {why}")));
+    if despite_brokers {
+        lines.push("  WARNING: brokers that are not in KRaft mode will no longer get any metadata".to_owned());
+    }
+    lines.push(format!("Afterwards ZooKeeper at {zookeeper} is no longer written to, and you can't roll back."));
+    lines
+}
+
+async fn confirm(shell: &Shell) -> Result<(), Failure> {
+    const NOT_DONE: &str = "nothing was finalized";
+    if !stdin().is_terminal() {
+        return Err(Failure::usage(NOT_DONE).why("there is no terminal to ask for confirmation").next("add --yes"));
+    }
+    shell.note("Type yes to finalize it:");
+    match blocking(NOT_DONE, || Ok(stdin().lines().next())).await? {
+        Some(Ok(answer)) if answer.trim() == "yes" => Ok(()),
+        _ => Err(Failure::failed(NOT_DONE).why("the answer was not yes").next("run this again when you are ready")),
+    }
+}
+
+/// Finalizes the migration, or only checks that it can be.
+async fn attempt(args: &Args, dry_run: bool, interrupt: &Interrupt, shell: &Shell) -> Result<FinalizeReport, Failure> {
+    let Args { despite_brokers, .. } = *args;
+    let request =
+        if dry_run { Request::CheckFinalize { despite_brokers } } else { Request::Finalize { despite_brokers } };
+    let leader = interrupt.unless_requested(args.controllers.leader()).await?;
+    // Ctrl-C does not stop the controller, so its answer is awaited.
+    match leader.ask_if_running(&request, |_| {}).await? {
+        Asked::Answer(report) => Ok(report),
+        Asked::NotRunning(data_dir) => {
+            let opened = directory::open(data_dir)?;
+            if let Some(report) = before_anything_starts(data_dir).await? {
+                return Ok(report);
+            }
+            if dry_run {
+                return Err(Failure::blocked(format!("no controller runs in {}", data_dir.display()))
+                    .why("checking needs one, and one that starts writes to ZooKeeper")
+                    .next("start `migrate`, then run this again; or finalize without a question, with --yes"));
+            }
+            AuditLog::of(data_dir).around(Some(operator()), &request, by_itself(args, opened, interrupt, shell)).await
+        }
+    }
 }
 
 /// Judges by the log alone where that is enough: a finalized migration needs no ZooKeeper, and one that has copied
@@ -57,7 +124,7 @@ async fn before_anything_starts(data_dir: &Path) -> Result<Option<FinalizeReport
 
 fn judge(state: ZkMigrationState, end_offset: i64) -> Result<Option<FinalizeReport>, Failure> {
     match state {
-        ZkMigrationState::PostMigration => Ok(Some(FinalizeReport { end_offset, already: true })),
+        ZkMigrationState::PostMigration => Ok(Some(FinalizeReport { end_offset, already: true, checked: None })),
         ZkMigrationState::Migration => Ok(None),
         ZkMigrationState::None | ZkMigrationState::PreMigration | ZkMigrationState::Zk => {
             Err(Failure::blocked("there is no migration to finalize")
@@ -68,19 +135,19 @@ fn judge(state: ZkMigrationState, end_offset: i64) -> Result<Option<FinalizeRepo
 }
 
 /// Runs a controller until ZooKeeper has everything, and the log has the end of the migration.
-async fn by_itself(args: &Args, shell: &Shell) -> Result<FinalizeReport, Failure> {
-    let interrupt = Interrupt::listen()?;
-    let data_dir = directory::open(&args.data_dir)?;
-    if let Some(report) = before_anything_starts(&args.data_dir).await? {
-        return Ok(report);
-    }
-    let zookeeper = directory::zookeeper(&args.zookeeper, &args.data_dir, shell).await?;
+async fn by_itself(
+    args: &Args,
+    data_dir: DataDir,
+    interrupt: &Interrupt,
+    shell: &Shell,
+) -> Result<FinalizeReport, Failure> {
+    let zookeeper = directory::zookeeper(&args.zookeeper, &data_dir.path, shell).await?;
     let seen = interrupt.unless_requested(look_first(zookeeper.connector.as_ref())).await?;
     directory::of_one_cluster(&data_dir, &seen)?;
     let options = ControllerOptions::new(Arc::clone(&zookeeper.connector), zookeeper.settings.clone());
     let controller = Controller::start(options, data_dir).await?;
     let finalized = async {
-        match follow(&controller, Until::DualWrite, seen.topics, &interrupt, shell).await? {
+        match follow(&controller, Until::DualWrite, seen.topics, interrupt, shell).await? {
             Followed::Interrupted | Followed::RolledBack | Followed::HandedOver => {
                 Err(Failure::failed("interrupted").why("nothing was finalized"))
             }
@@ -96,7 +163,6 @@ async fn by_itself(args: &Args, shell: &Shell) -> Result<FinalizeReport, Failure
 
 #[cfg(test)]
 mod tests {
-    use controller::DataDir;
     use controller::failure::Exit;
     use metadata_core::id::NodeId;
     use metadata_core::metadata_version::MetadataVersion;
@@ -106,7 +172,10 @@ mod tests {
     #[test]
     fn the_log_alone_says_what_is_over_and_what_has_not_begun() {
         let judged = |state| judge(state, 7).map_err(|failure| failure.exit());
-        assert_eq!(judged(ZkMigrationState::PostMigration), Ok(Some(FinalizeReport { end_offset: 7, already: true })));
+        assert_eq!(
+            judged(ZkMigrationState::PostMigration),
+            Ok(Some(FinalizeReport { end_offset: 7, already: true, checked: None }))
+        );
         assert_eq!(judged(ZkMigrationState::Migration), Ok(None));
         for state in [ZkMigrationState::None, ZkMigrationState::PreMigration] {
             assert_eq!(judged(state), Err(Exit::Blocked), "{state}");
@@ -119,7 +188,13 @@ mod tests {
         let outer = tempfile::tempdir().unwrap();
         let data_dir = outer.path().join("d");
         DataDir::prepare(&data_dir, NodeId(3000), "cluster", MetadataVersion::V3_9_IV0).unwrap();
-        let args = Args { data_dir, zookeeper: ZooKeeperArgs::default(), despite_brokers: true };
+        let args = Args {
+            controllers: ControllersArgs::here(&data_dir),
+            zookeeper: ZooKeeperArgs::default(),
+            despite_brokers: true,
+            dry_run: false,
+            yes: true,
+        };
         let refused = run(args, &Shell::new("finalize", true)).await.unwrap_err();
         assert_eq!(refused.exit(), Exit::Blocked, "{refused}");
     }

@@ -1,23 +1,22 @@
 //! `zk2kraft go`: takes over brokers that run without migration settings.
 
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::control::{Request, ask, is_held};
-use controller::failure::{Exit, Failure};
-use controller::{GoOrder, GoReport};
+use controller::control::Request;
+use controller::failure::Exit;
+use controller::{GoOrder, GoReport, HealthReport};
+use tokio::time::{Instant, sleep};
 
 use crate::cli::{Outcome, Shell, VerbResult};
-use crate::fleet::leader_dir;
+use crate::fleet::{ControllersArgs, Place};
 
-/// How long an election may take, in seconds.
-const ELECTION_SECONDS: u32 = 30;
+/// How long an election may take.
+const ELECTED_WITHIN: Duration = Duration::from_secs(30);
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The data directory of the controller that leads, or the parent folder of several
-    #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    #[command(flatten)]
+    controllers: ControllersArgs,
     /// Give the brokers their own controller back unless all of them work with the new ones within this time
     #[arg(long, value_name = "SECONDS", default_value_t = GoOrder::default().within_seconds, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     within: u64,
@@ -27,31 +26,48 @@ pub struct Args {
     /// A broker that is known to be broken, and need not work with the new controllers; can be given several times
     #[arg(long, value_name = "ID")]
     without_broker: Vec<i32>,
+    /// Check the brokers and read all metadata, show what would be done, and write nothing
+    #[arg(long, conflicts_with = "trial")]
+    dry_run: bool,
 }
 
 pub(crate) async fn run(args: Args, _shell: &Shell) -> VerbResult {
-    let Args { data_dir: folder, within, trial, without_broker } = args;
+    let Args { controllers, within, trial, without_broker, dry_run } = args;
     let order = GoOrder { within_seconds: within, trial_seconds: trial, without: without_broker.into_iter().collect() };
-    let mut data_dir = match leader_dir(&folder).await {
-        Ok(leader) => leader,
+    let request = if dry_run { Request::CheckGo } else { Request::Go { order } };
+    let mut leader = match controllers.leader().await {
         // An election may be under way.
-        Err(none_leads) => next_leader(&folder, None).await.ok_or(none_leads)?,
+        Err(none) if none.exit() == Exit::Blocked => next_leader(&controllers, None).await.ok_or(none)?,
+        leader => leader?,
     };
     let report = loop {
-        let answer = ask::<GoReport>(&data_dir, &Request::Go { order: order.clone() }, |_| {}).await;
+        let answer = leader.ask::<GoReport>(&request).await;
         // The next leader continues by itself, and has the result. A refusal is a result, too.
         let unanswered = matches!(&answer, Err(failure) if failure.exit() != Exit::Blocked);
-        let next = if unanswered { next_leader(&folder, Some(&data_dir)).await } else { None };
+        let next = if unanswered { next_leader(&controllers, Some(&leader)).await } else { None };
         match (answer, next) {
-            (Err(_), Some(next)) => data_dir = next,
-            (answer, _) => break answer,
+            (Err(_), Some(next)) => leader = next,
+            (answer, _) => break answer?,
         }
     };
-    let report = report?.ok_or_else(|| {
-        Failure::failed(format!("no controller runs in {}", data_dir.display()))
-            .next("start one with `zk2kraft migrate --one-restart`, then run this again")
-    })?;
-    Ok(told(&report, trial).fields(crate::cli::fields_of(&report)))
+    let outcome = if dry_run { foretold(&report, within) } else { told(&report, trial) };
+    Ok(outcome.fields(crate::cli::fields_of(&report)).field("dry_run", dry_run))
+}
+
+fn foretold(report: &GoReport, within: u64) -> Outcome {
+    let count = report.brokers.len();
+    let outcome = Outcome::done()
+        .say(format!(
+            "{count} brokers are ready, and all metadata can be copied. Without --dry-run the controllers will"
+        ))
+        .say("  1. take the controller role in ZooKeeper from the broker that has it,")
+        .say("  2. copy the metadata into their log, and from then on write every change to both,")
+        .say(format!("  3. give the role back, unless every broker shows within {within} s that it works with them."));
+    let listeners = report.without_controller.iter().map(|listener| {
+        format!("clients at {listener} won't be able to create or delete topics until a broker runs in KRaft mode: see --client-listener of `migrate`")
+    });
+    let warnings = report.out_of_step.iter().cloned().chain(listeners);
+    warnings.fold(outcome, |outcome, why| outcome.say(format!("WARNING: {why}"))).say("Nothing was written.")
 }
 
 fn told(report: &GoReport, trial: Option<u64>) -> Outcome {
@@ -66,7 +82,7 @@ fn told(report: &GoReport, trial: Option<u64>) -> Outcome {
         .say(format!(
             "DUAL_WRITE: all {count} brokers work with the new controllers, and every change goes to ZooKeeper as well"
         ))
-        .say("Restart each broker once, into KRaft mode.");
+        .say("Restart each broker once, into KRaft mode: `zk2kraft roll` does it for all of them.");
     let outcome = report.out_of_step.iter().fold(outcome, |outcome, why| outcome.say(format!("WARNING: {why}")));
     match report.without_controller.iter().map(String::as_str).collect::<Vec<_>>().join(", ") {
         listeners if listeners.is_empty() => outcome,
@@ -76,14 +92,15 @@ fn told(report: &GoReport, trial: Option<u64>) -> Outcome {
     }
 }
 
-/// The leader's directory, if one other than `before` is elected in time.
-async fn next_leader(folder: &Path, before: Option<&Path>) -> Option<PathBuf> {
-    for _ in 0..ELECTION_SECONDS {
-        match leader_dir(folder).await {
-            Ok(leader) if Some(&*leader) != before => return Some(leader),
+/// The leader, if one other than `before` is elected in time.
+async fn next_leader(controllers: &ControllersArgs, before: Option<&Place>) -> Option<Place> {
+    let deadline = Instant::now() + ELECTED_WITHIN;
+    while Instant::now() < deadline {
+        match controllers.leader().await {
+            Ok(leader) if Some(&leader) != before => return Some(leader),
             // It is still the leader, and has already answered.
-            Ok(leader) if is_held(&leader).await => return None,
-            _ => tokio::time::sleep(Duration::from_secs(1)).await,
+            Ok(leader) if leader.ask::<HealthReport>(&Request::Health).await.is_ok() => return None,
+            _ => sleep(Duration::from_secs(1)).await,
         }
     }
     None

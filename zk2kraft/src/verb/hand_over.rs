@@ -13,13 +13,12 @@ use controller::{HandOverReport, who_holds};
 
 use super::directory;
 use crate::cli::{Outcome, Shell, VerbResult, channel_security};
-use crate::fleet::{leader_dir, members_in};
+use crate::fleet::{ControllersArgs, leader_dir, members_in};
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The controller's data directory, or the parent folder of several
-    #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    #[command(flatten)]
+    controllers: ControllersArgs,
 
     /// The release of Apache Kafka that takes over: 3.9, 4.0 or later
     #[arg(long, value_name = "RELEASE", required_unless_present_any = ["undo", "left_behind"])]
@@ -48,24 +47,25 @@ pub struct Args {
 }
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+    let Some(data_dir) = args.controllers.local() else { return from_afar(&args).await };
     if args.undo {
-        return undo(&args.data_dir).await;
+        return undo(data_dir).await;
     }
     // A wrong file is reported before anything is changed.
     let security = channel_security(args.broker_client_config.as_deref())?;
     let waiting = args.wait.map(|seconds| Waiting { within: Duration::from_secs(seconds), security });
     if args.left_behind {
-        return left_behind(&args.data_dir).await;
+        return left_behind(data_dir).await;
     }
     let release =
         args.to.ok_or_else(|| Failure::usage("the release that takes over is missing").next("add --to RELEASE"))?;
-    let before = Given::of(&local(&args.data_dir));
+    let before = Given::of(&local(data_dir));
     if before.is_majority() {
         // The remaining controllers no longer have a majority, so they can't answer.
         before.check()?;
         return started(Outcome::done().say("already handed over"), waiting, &before.kafkas, shell).await;
     }
-    let leader = leader_dir(&args.data_dir).await?;
+    let leader = leader_dir(data_dir).await?;
     directory::open(&leader)?;
     if HandedOver::is_given(&leader) {
         before.check()?;
@@ -76,7 +76,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
             .why("only running controllers can make sure that all of them have the whole log")
             .next("start them as before, wait until `status` shows a leader, then run the same command again")
     })?;
-    let local: Vec<PathBuf> = local(&args.data_dir).into_iter().filter(|dir| is_complete(dir, &report)).collect();
+    let local: Vec<PathBuf> = local(data_dir).into_iter().filter(|dir| is_complete(dir, &report)).collect();
     let outcome = conclude(&report);
     if args.dry_run {
         return Ok(outcome);
@@ -84,6 +84,22 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     shell.note("zk2kraft's controllers are stopping, and leave their directories to Kafka's");
     Given::wait(&local).await.check()?;
     started(outcome, waiting, &local, shell).await
+}
+
+/// Has the controllers on other machines hand over.
+async fn from_afar(args: &Args) -> VerbResult {
+    let (Some(release), None) = (args.to, args.wait) else {
+        return Err(Failure::usage("--wait, --undo and --left-behind work on a controller's files")
+            .next("run this on the machine of a controller, with its directory as --data-dir"));
+    };
+    let request = Request::HandOver { release, dry_run: args.dry_run };
+    let outcome = conclude(&args.controllers.leader().await?.ask(&request).await?);
+    if args.dry_run {
+        return Ok(outcome);
+    }
+    Ok(outcome
+        .say(format!("on each machine, once zk2kraft has stopped there, start Kafka's controller with {KAFKA_PROPERTIES} in the controller's directory"))
+        .say("the cluster has no controller until a majority runs; `hand-over --wait` on one of the machines checks the result"))
 }
 
 /// How long to wait for Kafka's controllers, and how to connect to brokers then.
@@ -98,7 +114,7 @@ async fn started(outcome: Outcome, waiting: Option<Waiting>, local: &[PathBuf], 
         return Ok(start(outcome, local));
     };
     let files = files(local);
-    shell.note("waiting for Kafka's controllers: start all of them now");
+    shell.note("waiting for Kafka's controllers: start those that don't run yet");
     for file in &files {
         shell.note(format_args!("  bin/kafka-server-start.sh {file}"));
     }

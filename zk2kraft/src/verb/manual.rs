@@ -5,9 +5,11 @@ use std::io::{self, Write as _};
 
 use clap_complete::Shell as Kind;
 use clap_mangen::Man;
+use clap_mangen::roff::{Roff, bold, roman};
 use controller::failure::Failure;
 
 use super::Verb;
+use super::help::{DOCUMENTS, examples};
 use crate::cli::{Outcome, VerbResult};
 use crate::program::command_line;
 
@@ -27,19 +29,37 @@ pub(crate) fn completions(args: &CompletionsArgs) -> VerbResult {
 }
 
 pub(crate) fn manual() -> VerbResult {
-    let unwritten = |error: io::Error| Failure::failed("the manual page can't be written").because(&error);
+    print(&page().map_err(|error| Failure::failed("the manual page can't be written").because(&error))?)
+}
+
+/// There is only one page, so each verb gets a section. clap's own list of verbs would refer to a page for each.
+fn page() -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
     let command = command_line::<Verb>(NAME);
-    Man::new(command.clone()).render(&mut text).map_err(unwritten)?;
-    // There is only one page, so each verb gets a section.
-    for verb in command.get_subcommands().filter(|verb| !verb.is_hide_set()) {
-        let page = Man::new(verb.clone());
-        let heading = format!(".SH \"{} {}\"\n", NAME.to_uppercase(), verb.get_name().to_uppercase());
-        text.extend(heading.into_bytes());
-        page.render_description_section(&mut text).map_err(unwritten)?;
-        page.render_options_section(&mut text).map_err(unwritten)?;
+    let page = Man::new(command.clone());
+    page.render_title(&mut text)?;
+    page.render_name_section(&mut text)?;
+    page.render_synopsis_section(&mut text)?;
+    page.render_options_section(&mut text)?;
+    for (verb, example) in examples().filter_map(|(name, example)| Some((command.find_subcommand(name)?, example))) {
+        let about = verb.get_about().cloned().unwrap_or_default();
+        section(&format!("{NAME} {}", verb.get_name()), &format!("{about}. For example:"))
+            .control("IP", [])
+            .text([bold(example)])
+            .to_writer(&mut text)?;
+        let mut options = Vec::new();
+        Man::new(verb.clone()).render_options_section(&mut options)?;
+        text.extend(String::from_utf8_lossy(&options).replace("\n.SH ", "\n.SS ").bytes());
     }
-    print(&text)
+    section("exit status", &command.get_after_help().cloned().unwrap_or_default().to_string()).to_writer(&mut text)?;
+    section("see also", DOCUMENTS).to_writer(&mut text)?;
+    Ok(text)
+}
+
+fn section(heading: &str, text: &str) -> Roff {
+    let mut section = Roff::new();
+    section.control("SH", [heading.to_uppercase().as_str()]).text([roman(text)]);
+    section
 }
 
 fn print(text: &[u8]) -> VerbResult {
@@ -50,6 +70,13 @@ fn print(text: &[u8]) -> VerbResult {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_manual_has_a_section_for_each_verb_and_refers_to_no_other_page() {
+        let page = String::from_utf8(page().unwrap()).unwrap();
+        assert_eq!(page.matches("\n.SH \"ZK2KRAFT ").count(), command_line::<Verb>(NAME).get_subcommands().count());
+        assert!(page.contains(".SH \"EXIT STATUS\"") && !page.contains("(1)"), "{page}");
+    }
 
     #[test]
     fn every_verb_can_be_completed() {

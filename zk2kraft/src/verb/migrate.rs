@@ -512,6 +512,11 @@ fn fields(last: &StatusReport) -> Vec<(String, Value)> {
     fields
 }
 
+/// A flag with its value for a shell, after a space.
+pub(super) fn flag(name: &str, value: impl AsRef<Path>) -> String {
+    format!(" --{name} {}", shell_word(value.as_ref()))
+}
+
 /// A path for a shell, in quotes if it needs them.
 pub(super) fn shell_word(path: &Path) -> String {
     let text = path.display().to_string();

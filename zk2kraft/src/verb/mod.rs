@@ -9,10 +9,12 @@ mod export;
 mod finalize;
 mod go;
 mod hand_over;
+mod help;
 mod manual;
 mod migrate;
 mod next;
 mod output;
+mod plan;
 mod preflight;
 mod rehearse;
 mod report;
@@ -43,7 +45,9 @@ pub enum Verb {
     /// Rehearse the whole migration, rollback included, on an in-memory copy of your ZooKeeper. Writes nothing to
     /// ZooKeeper
     Rehearse(Box<rehearse::Args>),
-    /// Write a one-page report for those who approve the migration: what was found, rehearsed and done
+    /// Show every step of the migration of this cluster, with its commands, and mark what is done
+    Plan(Box<plan::Args>),
+    /// Write a short report for those who approve the migration: what was found, rehearsed and done
     Report(Box<report::Args>),
     /// Save Kafka's part of a ZooKeeper to a file: data, versions, access lists
     Backup(backup::Args),
@@ -96,6 +100,7 @@ impl Verb {
         match self {
             Self::Preflight(args) => on_tokio(preflight::run(*args, shell)),
             Self::Rehearse(args) => on_tokio(rehearse::run(*args, shell)),
+            Self::Plan(args) => on_tokio(plan::run(*args, shell)),
             Self::Backup(args) => on_tokio(backup::run(args, shell)),
             Self::Migrate(args) => on_tokio(migrate::run(*args, interceptor, shell)),
             Self::Controller(args) => on_tokio(self::controller::run(*args, interceptor, shell)),
@@ -123,6 +128,10 @@ impl Verb {
 
 impl Verbs for Verb {
     const ABOUT: &str = "Moves Apache Kafka clusters from ZooKeeper to KRaft while they run";
+
+    fn with_help(command: clap::Command) -> clap::Command {
+        help::with_examples(command)
+    }
 
     fn run(self, shell: &Shell) -> VerbResult {
         self.run_with(None, shell)

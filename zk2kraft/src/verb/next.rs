@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use controller::audit::operator;
 use controller::control::Request;
 use controller::failure::Failure;
 use controller::roll::{BeforeRestart, RollQuestion, RollReport, Standing};
@@ -13,7 +14,6 @@ use crate::cli::{Outcome, Shell, VerbResult, fields_of};
 use crate::fleet::ControllersArgs;
 use crate::restart::back::{NOT_REGISTERED, no_such_broker};
 use crate::restart::disks::Disks;
-use crate::restart::operator;
 use crate::restart::prepare::{Checks, prepare};
 
 #[derive(clap::Args)]

@@ -10,22 +10,24 @@ use kafka_config::BrokerConfig;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 
+use super::migrate::flag;
 use crate::backup;
 use crate::cli::{Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, channel_security};
+use crate::plan::Choices;
 use crate::preflight::{Cluster, Plan, judge, look};
 
-/// How many lines there are for a code; `--json` has all findings.
+/// How many groups are shown for a code; `--json` has all findings.
 const SHOWN_MAX: usize = 10;
 
 /// The arguments of `preflight` itself; other verbs share [`Args`].
 #[derive(clap::Args)]
 pub struct PreflightArgs {
+    #[command(flatten)]
+    checks: Args,
+
     /// Explain this code of a finding, for example BROKER_ABSENT, and check nothing
     #[arg(long, value_name = "CODE", exclusive = true)]
     explain: Option<String>,
-
-    #[command(flatten)]
-    checks: Args,
 }
 
 #[derive(clap::Args)]
@@ -37,8 +39,8 @@ pub(super) struct Args {
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
 
-    /// A broker's server.properties, to check its settings too; can be given once for each broker
-    #[arg(long, value_name = "FILE")]
+    /// The brokers' server.properties, to check their settings too, for example brokers/*.properties
+    #[arg(long, value_name = "FILE", num_args = 1..)]
     broker_config: Vec<PathBuf>,
 
     #[command(flatten)]
@@ -100,6 +102,30 @@ impl Args {
         self.way.migration_mode
     }
 
+    pub(super) fn node_ids(&self) -> &[i32] {
+        &self.node_ids
+    }
+
+    /// These flags, for the commands of a plan.
+    pub(super) fn choices(&self) -> Choices {
+        let ZooKeeperArgs { zookeeper, zookeeper_config } = &self.zookeeper;
+        // A plan that is made from a backup does not know the address.
+        let unknown = zookeeper_config.is_none().then(|| "ZOOKEEPER:2181".to_owned());
+        let connect = zookeeper.as_ref().map(ToString::to_string).or(unknown).map(|it| flag("zookeeper", it));
+        let file = zookeeper_config.as_ref().map(|file| flag("zookeeper-config", file));
+        let client = self.way.broker_client_config.as_ref().map(|file| flag("broker-client-config", file));
+        let version = Some(self.metadata_version).filter(|it| *it != MetadataVersion::LATEST_PRODUCTION);
+        Choices {
+            zookeeper_flags: connect.into_iter().chain(file).collect(),
+            client_flag: client.unwrap_or_default(),
+            version_flag: version.map(|it| flag("metadata-version", it.to_string())).unwrap_or_default(),
+            inter_broker_listener: self.way.inter_broker_listener.as_ref().map(|name| name.to_uppercase()),
+            migration_mode: self.way.migration_mode,
+            files_flags: self.broker_config.iter().map(|file| flag("broker-config", file)).collect(),
+            ..Choices::default()
+        }
+    }
+
     /// The ZooKeeper, if the flags name a live one.
     pub(super) fn zookeeper(&self, shell: &Shell) -> Result<Option<ZooKeeper>, Failure> {
         self.zookeeper.named(shell)
@@ -121,6 +147,8 @@ pub(super) struct Examined {
     pub(super) zookeeper: ZooKeeper,
     pub(super) cluster: Cluster,
     pub(super) findings: Vec<Finding>,
+    /// The highest `min.insync.replicas` in the brokers' files.
+    pub(super) min_in_sync: Option<usize>,
 }
 
 pub(super) async fn examine(args: &Args, shell: &Shell) -> Result<Examined, Failure> {
@@ -129,7 +157,8 @@ pub(super) async fn examine(args: &Args, shell: &Shell) -> Result<Examined, Fail
     let plan = args.way.plan(&args.zookeeper, args.node_ids.iter().copied().map(NodeId).collect())?;
     let cluster = look(&zookeeper, args.metadata_version, &args.way.security()?).await?;
     let findings = judge(&cluster, &configs, &plan);
-    Ok(Examined { zookeeper, cluster, findings })
+    let min_in_sync = configs.iter().filter_map(|(_, config)| config.min_in_sync()).max();
+    Ok(Examined { zookeeper, cluster, findings, min_in_sync })
 }
 
 /// The page that explains each code, in a table: the code, its severity, and what it means.
@@ -193,7 +222,7 @@ pub(super) fn counted(groups: &[Group<'_>]) -> String {
     counted.join(", ")
 }
 
-/// A line for each group, but for at most [`SHOWN_MAX`] of each code.
+/// The text of each group, but for at most [`SHOWN_MAX`] of each code.
 fn shown(groups: &[Group<'_>]) -> Vec<String> {
     let of_code = groups.chunk_by(|one, next| one.code == next.code);
     let lines = of_code.flat_map(|groups| {
@@ -202,7 +231,7 @@ fn shown(groups: &[Group<'_>]) -> Vec<String> {
             .first()
             .filter(|_| more > 0)
             .map(|group| format!("and {more} more causes of {}: --json has all", group.code.name()));
-        groups.iter().take(SHOWN_MAX).map(Group::line).chain(more)
+        groups.iter().take(SHOWN_MAX).map(Group::text).chain(more)
     });
     lines.collect()
 }

@@ -3,17 +3,20 @@
 use std::path::PathBuf;
 
 use chrono::Utc;
+use controller::audit;
 use controller::failure::{Failure, blocking};
 use controller::finding::grouped;
 use metadata_core::image::MetadataImage;
 
 use super::directory;
 use super::output::Output;
+use super::plan::NightArgs;
 use super::preflight::{self, Examined, counted};
 use crate::backup;
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult};
 use crate::companion::KafkaDir;
-use crate::fleet::leader_dir;
+use crate::fleet::{leader_dir, members_in};
+use crate::plan::Runbook;
 use crate::preflight::rest;
 use crate::rehearse::{Stage as RehearsalStage, rehearse};
 use crate::report::{MigrationAccount, Report, Stage, page};
@@ -23,13 +26,16 @@ pub struct Args {
     #[command(flatten)]
     examined: preflight::Args,
 
-    /// What you call the cluster, for the heading
-    #[arg(long, value_name = "NAME")]
-    name: Option<String>,
+    #[command(flatten)]
+    night: NightArgs,
 
     /// A controller's data directory, zk2kraft's or Apache Kafka's: report what was done so far instead of rehearsing
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+
+    /// Copies of audit.jsonl from the directories of the other controllers: each has who did what while it was the leader
+    #[arg(long, value_name = "FILE", num_args = 1.., requires = "data_dir")]
+    audit_log: Vec<PathBuf>,
 
     /// The HTML file to write, replaced if it exists; or - for standard output
     #[arg(long, value_name = "FILE")]
@@ -46,7 +52,7 @@ async fn make(args: Args, shell: &Shell) -> VerbResult {
     let mut report = Report {
         made: Utc::now().format("%Y-%m-%d %H:%M UTC").to_string(),
         version: env!("CARGO_PKG_VERSION"),
-        name: args.name.clone(),
+        name: args.night.name.clone(),
         migration_mode: args.examined.migration_mode(),
         ..Report::default()
     };
@@ -61,6 +67,9 @@ async fn make(args: Args, shell: &Shell) -> VerbResult {
             }
             report.zookeeper = args.examined.zookeeper(shell)?.map(|zookeeper| zookeeper.connector.describe());
             report.cluster_id = cluster_id;
+            let files = audit_logs(&args);
+            report.audit_logs = files.iter().map(|file| file.display().to_string()).collect();
+            report.audit = blocking("the audit logs were not read", move || audit::read(&files)).await?;
             report.migration = Some(account);
         }
         prepared => {
@@ -73,11 +82,20 @@ async fn make(args: Args, shell: &Shell) -> VerbResult {
     output.write(&page(&report), outcome.fields(fields), shell)
 }
 
+/// The audit logs of the controllers on this machine, and those that were copied here.
+fn audit_logs(args: &Args) -> Vec<PathBuf> {
+    let members = args.data_dir.iter().flat_map(|folder| members_in(folder)).map(|member| member.data_dir);
+    let here = members.chain(args.data_dir.clone()).map(|dir| audit::file_in(&dir)).filter(|file| file.exists());
+    here.chain(args.audit_log.iter().cloned()).collect()
+}
+
 /// Finds out what to expect of a migration that has not begun.
 async fn before(report: &mut Report, args: &Args, shell: &Shell) -> Result<(), Failure> {
-    let Examined { zookeeper, cluster, findings } = preflight::examine(&args.examined, shell).await?;
+    let known = args.night.known(&args.examined)?;
+    let Examined { zookeeper, cluster, findings, min_in_sync } = preflight::examine(&args.examined, shell).await?;
     report.cluster_id = cluster.seen.cluster_id.clone();
     report.zookeeper = Some(zookeeper.connector.describe());
+    report.plan = Some(Runbook::of(&known.seeing(&cluster, &findings, min_in_sync)));
     report.findings = findings;
     // What can't be copied can't be rehearsed either.
     if args.data_dir.is_some() || cluster.image.is_none() {

@@ -1,10 +1,11 @@
 //! `zk2kraft rollback`: gives ZooKeeper back to its brokers.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::control::{Reporter, Request, ask};
+use controller::audit::{AuditLog, operator};
+use controller::control::{Reporter, Request};
 use controller::failure::Failure;
 use controller::{
     ControllerOptions, DataDir, Interceptor, RollbackOrder, RollbackReport, look_first, nothing_to_roll_back,
@@ -14,8 +15,8 @@ use controller::{
 use super::directory;
 use super::migrate::shell_word;
 use crate::cli::{Outcome, Shell, VerbResult, ZooKeeperArgs};
-use crate::companion::{self, KafkaDir};
-use crate::fleet::leader_dir;
+use crate::companion;
+use crate::fleet::{Asked, ControllersArgs, Place};
 
 /// How long to wait for an election by default, in seconds.
 const ELECTION_SECONDS: u64 = 30;
@@ -27,9 +28,8 @@ const KAFKAS_ANEW: &str = "never start those controllers again, because they wou
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The controller's directory
-    #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    #[command(flatten)]
+    controllers: ControllersArgs,
 
     /// Used only if no process holds the directory, because a running controller knows its ZooKeeper
     #[command(flatten)]
@@ -48,29 +48,35 @@ pub struct Args {
     despite_brokers: bool,
 }
 
-pub(crate) async fn run(mut args: Args, interceptor: Option<Arc<dyn Interceptor>>, shell: &Shell) -> VerbResult {
+pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, shell: &Shell) -> VerbResult {
     let Args { dry_run, election_seconds, despite_brokers, .. } = args;
-    if let Some(dir) = KafkaDir::at(&args.data_dir)? {
+    if let Some(dir) = directory::kafkas(&args.controllers)? {
         let zookeeper = args.zookeeper.open(shell)?;
         let order = RollbackOrder { dry_run, election_max: Duration::from_secs(election_seconds), despite_brokers };
         let (reporter, _reports) = Reporter::new();
         let report = companion::rollback(&dir, &zookeeper, order, &reporter).await?;
-        return conclude(&report, KAFKAS_ANEW, &look_again(&args, &report), shell);
+        return conclude(&report, KAFKAS_ANEW, &look_again(&args.controllers.data_dir, &args, &report), shell);
     }
-    args.data_dir = leader_dir(&args.data_dir).await?;
+    let leader = args.controllers.leader().await?;
     let request = Request::Rollback { dry_run, election_seconds, despite_brokers };
-    let report = match ask::<RollbackReport>(&args.data_dir, &request, |_| {}).await? {
-        Some(report) => report,
-        None => by_itself(&args, interceptor, shell).await?,
+    let report = match leader.ask_if_running(&request, |_| {}).await? {
+        Asked::Answer(report) => report,
+        Asked::NotRunning(path) => by_itself(path, &request, &args, interceptor, shell).await?,
     };
-    conclude(&report, OURS_ANEW, &look_again(&args, &report), shell)
+    let look_again = match &leader {
+        Place::Here(path) => look_again(path, &args, &report),
+        Place::There { host, .. } => {
+            let path = Path::new(report.data_dir.as_deref().unwrap_or("DIR"));
+            format!("on {host}, {}", look_again(path, &args, &report))
+        }
+    };
+    conclude(&report, OURS_ANEW, &look_again, shell)
 }
 
 /// The command that checks the result of a rollback. It names the ZooKeeper, because no controller runs any longer that
 /// knows it.
-fn look_again(args: &Args, report: &RollbackReport) -> String {
-    let command =
-        format!("zk2kraft rollback --data-dir {} --zookeeper {}", shell_word(&args.data_dir), report.zookeeper);
+fn look_again(path: &Path, args: &Args, report: &RollbackReport) -> String {
+    let command = format!("zk2kraft rollback --data-dir {} --zookeeper {}", shell_word(path), report.zookeeper);
     match &args.zookeeper.zookeeper_config {
         Some(file) => format!("`{command} --zookeeper-config {}`", shell_word(file)),
         None => {
@@ -81,21 +87,23 @@ fn look_again(args: &Args, report: &RollbackReport) -> String {
 
 /// Rolls back without a controller.
 async fn by_itself(
+    path: &Path,
+    request: &Request,
     args: &Args,
     interceptor: Option<Arc<dyn Interceptor>>,
     shell: &Shell,
 ) -> Result<RollbackReport, Failure> {
-    let zookeeper = directory::zookeeper(&args.zookeeper, &args.data_dir, shell).await?;
+    let zookeeper = directory::zookeeper(&args.zookeeper, path, shell).await?;
     let seen = look_first(zookeeper.connector.as_ref()).await?;
     let mut options = ControllerOptions::new(Arc::clone(&zookeeper.connector), zookeeper.settings.clone());
     options.interceptor = interceptor;
-    let Some(data_dir) = DataDir::read(&args.data_dir)? else {
-        return nothing_to_roll_back(&options, &seen.cluster_id, &args.data_dir).await;
+    let Some(data_dir) = DataDir::read(path)? else {
+        return nothing_to_roll_back(&options, &seen.cluster_id, path).await;
     };
     directory::of_one_cluster(&data_dir, &seen)?;
     let election_max = Duration::from_secs(args.election_seconds);
     let order = RollbackOrder { dry_run: args.dry_run, election_max, despite_brokers: args.despite_brokers };
-    rollback_on_disk(options, data_dir, order).await
+    AuditLog::of(path).around(Some(operator()), request, rollback_on_disk(options, data_dir, order)).await
 }
 
 /// The outcome, or a failure if the cluster is not healthy.
@@ -147,13 +155,13 @@ mod tests {
             ..RollbackReport::default()
         };
         let args = Args {
-            data_dir: "/my dir".into(),
+            controllers: ControllersArgs::here(Path::new("/my dir")),
             zookeeper: ZooKeeperArgs::default(),
             dry_run: false,
             election_seconds: 30,
             despite_brokers: false,
         };
-        let again = look_again(&args, &report);
+        let again = look_again(&args.controllers.data_dir, &args, &report);
         let failure = conclude(&report, OURS_ANEW, &again, &Shell::new("rollback", true)).unwrap_err();
         assert_eq!(failure.exit(), Exit::Failed);
         assert!(failure.lines().join("\n").contains("within 30.0 s"));

@@ -3,26 +3,25 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use controller::control::{Request, ask};
+use controller::control::Request;
 use controller::failure::{Failure, blocking};
 use controller::hand_over::HandedOver;
-use controller::{DataDir, LogOnDisk, StatusReport, is_torn_end, sealed, who_holds};
+use controller::{BrokerModes, DataDir, LogOnDisk, StatusReport, is_torn_end, sealed, who_holds};
 use metadata_core::id::TimestampMs;
 use metadata_core::record::ZkMigrationState;
 
 use super::directory;
 use crate::cli::{Outcome, Shell, VerbResult, ZooKeeperArgs, fields_of};
-use crate::companion::{CompanionReport, KafkaDir};
-use crate::fleet::{MemberView, look_in, members_in};
+use crate::companion::CompanionReport;
+use crate::fleet::{Asked, ControllersArgs, MemberView, Place, look_in, members_in};
 
 /// The driver's state while no controller runs.
 const NOT_RUNNING: &str = "NOT_RUNNING";
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The controller's data directory, or the parent folder of several
-    #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    #[command(flatten)]
+    controllers: ControllersArgs,
 
     /// Used only for Kafka's own controllers, because zk2kraft's know their ZooKeeper
     #[command(flatten)]
@@ -30,15 +29,15 @@ pub struct Args {
 }
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    if let Some(dir) = KafkaDir::at(&args.data_dir)? {
+    if let Some(dir) = directory::kafkas(&args.controllers)? {
         let report = CompanionReport::read(&dir, args.zookeeper.named(shell)?.as_ref()).await?;
         let outcome = report.lines().into_iter().fold(Outcome::done(), Outcome::say);
         return Ok(outcome.fields(fields_of(&report)));
     }
-    if !members_in(&args.data_dir).is_empty() {
-        return of_all(&args.data_dir).await;
+    if let Some(folder) = args.controllers.local().filter(|folder| !members_in(folder).is_empty()) {
+        return of_all(folder).await;
     }
-    let status = of_one(&args.data_dir).await?;
+    let status = of_one(&args.controllers.leader().await?).await?;
     if let Some(torn) = status.torn {
         shell.note(torn);
     }
@@ -55,10 +54,10 @@ pub(super) struct Told {
 }
 
 /// The status of one of zk2kraft's controllers: from its process or, if none runs, from its directory.
-pub(super) async fn of_one(data_dir: &Path) -> Result<Told, Failure> {
-    match ask::<StatusReport>(data_dir, &Request::Status, |_| {}).await? {
-        Some(report) => Ok(Told { report, torn: None }),
-        None => on_disk(data_dir).await,
+pub(super) async fn of_one(controller: &Place) -> Result<Told, Failure> {
+    match controller.ask_if_running(&Request::Status, |_| {}).await? {
+        Asked::Answer(report) => Ok(Told { report, torn: None }),
+        Asked::NotRunning(data_dir) => on_disk(data_dir).await,
     }
 }
 
@@ -141,6 +140,7 @@ async fn on_disk(data_dir: &Path) -> Result<Told, Failure> {
         topics: image.topics().len() as u64,
         partitions: image.topics().partition_count() as u64,
         brokers: Vec::new(),
+        modes: BrokerModes::of(image),
         served: None,
         unready: Vec::new(),
         unserved_brokers: Vec::new(),

@@ -1,9 +1,9 @@
 //! `zk2kraft verify`: compares ZooKeeper with the metadata log, znode by znode.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 
-use controller::control::{Reporter, Request, ask};
+use controller::control::{Reporter, Request};
 use controller::failure::{Failure, Fields};
 use controller::{
     Compared, DirectoryHold, LogOnDisk, Showing, SyncedReport, VerifyReport, compare, look_first, zk_store,
@@ -13,8 +13,8 @@ use metadata_core::store::MetadataStore as _;
 
 use super::{directory, status};
 use crate::cli::{Outcome, Shell, ShownProgress, VerbResult, ZooKeeperArgs, showing as shown_while};
-use crate::companion::{self, KafkaDir};
-use crate::fleet::leader_dir;
+use crate::companion;
+use crate::fleet::{Asked, ControllersArgs, Place};
 
 /// How to make ZooKeeper equal to the log again.
 const OF_OURS: &str = "to make ZooKeeper equal to the log again, run `verify --mend` while a controller runs";
@@ -22,9 +22,8 @@ const OF_KAFKAS: &str = "to make ZooKeeper equal to the log again, restart the a
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The controller's directory
-    #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    #[command(flatten)]
+    controllers: ControllersArgs,
 
     /// Used only if no process holds the directory, because a running controller knows its ZooKeeper
     #[command(flatten)]
@@ -43,8 +42,8 @@ pub struct Args {
     mend: bool,
 }
 
-pub(crate) async fn run(mut args: Args, shell: &Shell) -> VerbResult {
-    if let Some(dir) = KafkaDir::at(&args.data_dir)? {
+pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+    if let Some(dir) = directory::kafkas(&args.controllers)? {
         if args.mend {
             return Err(only_by_a_controller());
         }
@@ -55,20 +54,22 @@ pub(crate) async fn run(mut args: Args, shell: &Shell) -> VerbResult {
         let report = shown_while(comparing, reports, ShownProgress::new(shell, "verify", "znodes")).await?;
         return conclude(&report, OF_KAFKAS, shell);
     }
-    args.data_dir = leader_dir(&args.data_dir).await?;
-    let report = match by_controller(&args, shell).await? {
-        Some(report) if args.mend && report.total.divergent > 0 => mended(&args, &report, shell).await?,
-        Some(report) => report,
-        None if args.mend => return Err(only_by_a_controller()),
-        None => by_itself(&args, shell).await?,
+    let leader = args.controllers.leader().await?;
+    let report = match by_controller(&leader, &args, shell).await? {
+        Asked::Answer(report) if args.mend && report.total.divergent > 0 => {
+            mended(&leader, &args, &report, shell).await?
+        }
+        Asked::Answer(report) => report,
+        Asked::NotRunning(_) if args.mend => return Err(only_by_a_controller()),
+        Asked::NotRunning(path) => by_itself(path, &args, shell).await?,
     };
     conclude(&report, OF_OURS, shell)
 }
 
-async fn by_controller(args: &Args, shell: &Shell) -> Result<Option<VerifyReport>, Failure> {
+async fn by_controller<'a>(leader: &'a Place, args: &Args, shell: &Shell) -> Result<Asked<'a, VerifyReport>, Failure> {
     let request = Request::Verify { differences_max: args.differences, show_secrets: args.show_secrets };
     let mut told = ShownProgress::new(shell, "verify", "znodes");
-    ask::<VerifyReport>(&args.data_dir, &request, |progress| told.hear(&progress)).await
+    leader.ask_if_running(&request, |progress| told.hear(&progress)).await
 }
 
 fn only_by_a_controller() -> Failure {
@@ -78,22 +79,25 @@ fn only_by_a_controller() -> Failure {
 }
 
 /// Shows the differences, has the controller correct them, and compares again.
-async fn mended(args: &Args, before: &VerifyReport, shell: &Shell) -> Result<VerifyReport, Failure> {
+async fn mended(leader: &Place, args: &Args, before: &VerifyReport, shell: &Shell) -> Result<VerifyReport, Failure> {
     before.lines().iter().for_each(|line| shell.say(line));
-    let synced = ask::<SyncedReport>(&args.data_dir, &Request::Mend, |_| {}).await?.ok_or_else(only_by_a_controller)?;
+    let synced = leader.ask::<SyncedReport>(&Request::Mend).await?;
     shell.say(format_args!("mended: {} written, {} deleted", synced.written, synced.deleted));
-    by_controller(args, shell).await?.ok_or_else(only_by_a_controller)
+    match by_controller(leader, args, shell).await? {
+        Asked::Answer(report) => Ok(report),
+        Asked::NotRunning(_) => Err(only_by_a_controller()),
+    }
 }
 
 /// Compares without a controller: ZooKeeper with the log on disk, up to the position that `/migration` has.
-async fn by_itself(args: &Args, shell: &Shell) -> Result<VerifyReport, Failure> {
-    let data_dir = directory::open(&args.data_dir)?;
+async fn by_itself(path: &Path, args: &Args, shell: &Shell) -> Result<VerifyReport, Failure> {
+    let data_dir = directory::open(path)?;
     // Held until the end, because a controller that starts meanwhile would write to both sides.
-    let _hold = DirectoryHold::take(&args.data_dir)?;
-    let zookeeper = directory::zookeeper(&args.zookeeper, &args.data_dir, shell).await?;
+    let _hold = DirectoryHold::take(path)?;
+    let zookeeper = directory::zookeeper(&args.zookeeper, path, shell).await?;
     let seen = look_first(zookeeper.connector.as_ref()).await?;
     directory::of_one_cluster(&data_dir, &seen)?;
-    let whole = LogOnDisk::read_async(&args.data_dir, None).await?;
+    let whole = LogOnDisk::read_async(path, None).await?;
     let version = whole.image.metadata_version_or_lowest();
     let store = zk_store(Arc::clone(&zookeeper.connector), &zookeeper.settings, data_dir.quorum(), version, None);
     let position = store.position().await.map_err(Failure::from)?;
@@ -102,9 +106,7 @@ async fn by_itself(args: &Args, shell: &Shell) -> Result<VerifyReport, Failure> 
             .why("ZooKeeper was never written from this log, according to /migration")
             .next("start `migrate`"));
     }
-    if let Some(failure) =
-        status::damage_of(&whole, &args.data_dir).filter(|_| position.end_offset > whole.end.end_offset)
-    {
+    if let Some(failure) = status::damage_of(&whole, path).filter(|_| position.end_offset > whole.end.end_offset) {
         return Err(failure);
     }
     if position.end_offset > whole.end.end_offset {
@@ -114,7 +116,7 @@ async fn by_itself(args: &Args, shell: &Shell) -> Result<VerifyReport, Failure> 
                 "if the machine lost power, start `migrate` once; otherwise find the newest copy of the data directory",
             ));
     }
-    let log = LogOnDisk::read_async(&args.data_dir, Some(position.end_offset)).await?;
+    let log = LogOnDisk::read_async(path, Some(position.end_offset)).await?;
     if log.image.position().epoch != position.epoch {
         return Err(Failure::damaged("ZooKeeper was written from another branch of the log")
             .why(format!("ZooKeeper is at {position}, the log has {}", log.image.position()))

@@ -1,6 +1,5 @@
 //! `zk2kraft watch`: prints a migration's state whenever it changes.
 
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -9,19 +8,19 @@ use controller::{Seal, StatusReport};
 use serde_json::json;
 use tokio::time::sleep;
 
+use super::directory;
 use super::status::of_one;
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs};
-use crate::companion::{CompanionReport, KafkaDir, Stage};
-use crate::fleet::{leader_dir, members_in};
+use crate::companion::{CompanionReport, Stage};
+use crate::fleet::{ControllersArgs, members_in};
 
 /// The pause between two looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// A controller's data directory, zk2kraft's or Apache Kafka's
-    #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    #[command(flatten)]
+    controllers: ControllersArgs,
 
     /// Used only for Kafka's own controllers, because zk2kraft's know their ZooKeeper
     #[command(flatten)]
@@ -79,7 +78,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let zookeeper = args.zookeeper.named(shell)?;
     let mut last = Vec::new();
     loop {
-        let looking = look(&args.data_dir, zookeeper.as_ref());
+        let looking = look(&args.controllers, zookeeper.as_ref());
         let view = tokio::select! {
             view = looking => view,
             () = interrupt.requested() => return Ok(Outcome::done().field("stage", serde_json::Value::Null)),
@@ -92,7 +91,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         };
         let stage = view.stage.map(Stage::name);
         if view.lines != last {
-            view.lines.iter().for_each(|line| shell.say(line));
+            view.lines.iter().for_each(|line| shell.say_with_time(line));
             let fields = json!({ "stage": stage, "told": &view.lines });
             shell.object(true, fields.as_object().cloned().unwrap_or_else(Fields::new));
             last = view.lines;
@@ -115,19 +114,20 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     }
 }
 
-async fn look(data_dir: &Path, zookeeper: Option<&ZooKeeper>) -> Result<View, Failure> {
-    if let Some(dir) = KafkaDir::at(data_dir)? {
+async fn look(controllers: &ControllersArgs, zookeeper: Option<&ZooKeeper>) -> Result<View, Failure> {
+    if let Some(dir) = directory::kafkas(controllers)? {
         let report = CompanionReport::read(&dir, zookeeper).await?;
         return Ok(View { stage: Some(report.standing.stage), lines: report.headline() });
     }
-    let status = of_one(&leader_dir(data_dir).await?).await?.report;
+    let status = of_one(&controllers.leader().await?).await?.report;
     let stage =
-        if status.process.is_none() && is_rolled_back(data_dir)? { Some(Stage::RolledBack) } else { stage(&status) };
+        if status.process.is_none() && is_rolled_back(controllers)? { Some(Stage::RolledBack) } else { stage(&status) };
     Ok(View { stage, lines: headline(&status) })
 }
 
 /// Whether a rollback is done. It checks all directories, because a controller that was down meanwhile has no seal.
-fn is_rolled_back(data_dir: &Path) -> Result<bool, Failure> {
+pub(super) fn is_rolled_back(controllers: &ControllersArgs) -> Result<bool, Failure> {
+    let Some(data_dir) = controllers.local() else { return Ok(false) };
     let members = members_in(data_dir).into_iter().map(|member| member.data_dir);
     for dir in members.chain([data_dir.to_owned()]) {
         if Seal::read(&dir)?.is_some_and(|seal| seal.is_done()) {
@@ -206,9 +206,13 @@ mod on_files {
         });
         let seal = r#"{"version":1,"begun_ms":1,"done_ms":2,"stage":"MIGRATING","raised_to":8,"kept":[]}"#;
         std::fs::write(sealed.join(ROLLBACK_FILE), seal).unwrap();
-        assert!(!is_rolled_back(&down).unwrap());
+        assert!(!is_rolled_back(&ControllersArgs::here(&down)).unwrap());
         for data_dir in [sealed, outer.path().to_owned()] {
-            let args = Args { data_dir, zookeeper: ZooKeeperArgs::default(), until: Some(Until::DualWrite) };
+            let args = Args {
+                controllers: ControllersArgs::here(&data_dir),
+                zookeeper: ZooKeeperArgs::default(),
+                until: Some(Until::DualWrite),
+            };
             let failure = run(args, &Shell::new("watch", true)).await.unwrap_err();
             assert_eq!(
                 (failure.exit(), failure.reasons()),

@@ -146,7 +146,9 @@ impl Ours {
 
     /// Finalizes the migration.
     pub(super) async fn finalize(&self) -> Result<(), Failure> {
-        finished("finalize", self.command("finalize")?).await.map(drop)
+        let mut command = self.command("finalize")?;
+        command.arg("--yes");
+        finished("finalize", command).await.map(drop)
     }
 
     /// Follows docs/cli/hand-over.md: runs `hand-over`, then starts Kafka's controllers with the files that it names.

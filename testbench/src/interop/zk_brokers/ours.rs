@@ -192,6 +192,7 @@ impl Ours {
 
     pub(in crate::interop) async fn finalize(&self) -> Result<(), Failure> {
         let mut command = self.command("finalize")?;
+        command.arg("--yes");
         command.arg("--zookeeper-config").arg(&self.config);
         finished("finalize", command).await.map(drop)
     }

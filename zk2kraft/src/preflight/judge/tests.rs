@@ -199,14 +199,18 @@ fn topics_without_a_replica_to_spare_are_told_with_their_number_and_that_of_thei
     type Row<'a> = (&'a [&'a [i32]], Option<usize>, &'a [(&'a str, &'a str, &'a str)]);
     let rows: [Row<'_>; 4] = [
         (&[&[1, 2], &[1, 2, 3]], Some(1), &[]),
-        (&[&[1], &[1, 2], &[1]], None, &[("topic t1, topic t3", "a single replica", "hold back: 1")]),
-        (&[&[1, 2], &[2, 3], &[1, 2, 3]], Some(2), &[("topic t1, topic t2", "min.insync.replicas", "hold back: 3")]),
+        (&[&[1], &[1, 2], &[1]], None, &[("topic t1, topic t3", "a single replica", "hold back 1 of the brokers")]),
+        (
+            &[&[1, 2], &[2, 3], &[1, 2, 3]],
+            Some(2),
+            &[("topic t1, topic t2", "min.insync.replicas", "hold back 3 of the brokers")],
+        ),
         (
             &[&[1], &[2], &[3], &[4], &[5, 6]],
             Some(2),
             &[
-                ("4 topics (t1, t2, t3, ..)", "a single replica", "hold back: 4"),
-                ("topic t5", "min.insync.replicas", "hold back: 2"),
+                ("4 topics (t1, t2, t3, ..)", "a single replica", "hold back 4 of the brokers"),
+                ("topic t5", "min.insync.replicas", "hold back 2 of the brokers"),
             ],
         ),
     ];

@@ -13,7 +13,7 @@ const CHANGE: [&str; 5] = ["quota", "set", "--user", "after-the-end", "producer_
 impl Life {
     /// Finalizes. The seed's brokers have no processes, so they are left behind.
     pub(super) async fn finalize(&self) -> Result<Value, Failure> {
-        self.cluster.ask("finalize", &["--despite-brokers"]).await
+        self.cluster.ask("finalize", &["--yes", "--despite-brokers"]).await
     }
 
     /// Finalizes, whether or not a killed controller has already done so, and makes one more change.

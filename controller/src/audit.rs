@@ -1,0 +1,193 @@
+//! The audit log: which operator asked a controller for which step, when, and how it ended.
+//!
+//! Kafka's metadata log has no record for this, so each controller appends lines of JSON to a file of its own. A name is
+//! what the operator's machine says, and is not authenticated: the control socket trusts every process that can open it.
+
+use std::collections::BTreeMap;
+use std::fs::{self, OpenOptions};
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use metadata_core::id::TimestampMs;
+use serde::{Deserialize, Serialize};
+
+use crate::control::Request;
+use crate::failure::{Failure, blocking};
+use crate::hand_over::APART;
+
+/// The audit log's name in a data directory.
+pub(crate) const FILE: &str = "audit.jsonl";
+
+/// A step that an operator asked for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// When it was asked for, in milliseconds since 1970, by the controller's clock.
+    pub at_ms: i64,
+    /// Who asked, for example `root@ops1`.
+    pub operator: String,
+    /// The verb, with the flags that overrule a check; `restart` for `roll` and `next`.
+    pub command: String,
+    /// The brokers that may be restarted.
+    pub brokers: Vec<i32>,
+    /// `done`, `permitted` for a restart, or what failed; `None` if the controller has not seen the end.
+    pub result: Option<String>,
+}
+
+/// Who runs this process: `ZK2KRAFT_OPERATOR`, or else the user and the machine, for example `root@ops1`.
+pub fn operator() -> String {
+    let set = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    set("ZK2KRAFT_OPERATOR").unwrap_or_else(|| {
+        let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(set);
+        let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        format!("{}@{}", user.as_deref().unwrap_or("unknown"), host.trim())
+    })
+}
+
+/// The path of a data directory's audit log, before or after a hand-over.
+pub fn file_in(data_dir: &Path) -> PathBuf {
+    Some(data_dir.join(APART).join(FILE)).filter(|moved| moved.exists()).unwrap_or_else(|| data_dir.join(FILE))
+}
+
+/// Reads the audit logs of several controllers into one, in the order of time. Blocks on the disk.
+///
+/// # Errors
+/// A file can't be read, or is not an audit log.
+pub fn read(files: &[PathBuf]) -> Result<Vec<Entry>, Failure> {
+    let mut entries = BTreeMap::new();
+    for file in files {
+        let unread = || {
+            Failure::failed(format!("the audit log {} can't be read", file.display()))
+                .next(format!("copy {FILE} from the controller's directory again"))
+        };
+        let bytes = fs::read(file).map_err(|error| unread().because(&error))?;
+        for line in bytes.split(|byte| *byte == b'\n') {
+            match serde_json::from_slice::<Entry>(line) {
+                Ok(entry) => {
+                    let step = (entry.at_ms, entry.operator.clone(), entry.command.clone());
+                    let known = entries.entry(step).or_insert_with(|| entry.clone());
+                    known.result = known.result.take().or(entry.result);
+                }
+                // The line is empty, or a crash or a full disk has cut it off.
+                Err(error) if error.is_eof() => {}
+                Err(error) => return Err(unread().because(&error)),
+            }
+        }
+    }
+    Ok(entries.into_values().collect())
+}
+
+/// The command behind a request, without any value that could be a secret; `None` if it changes nothing.
+fn command(request: &Request) -> Option<String> {
+    let flag = |is_set: bool, name: &str| if is_set { format!(" --{name}") } else { String::new() };
+    Some(match request {
+        Request::Go { order } => {
+            let without: String = order.without.iter().map(|id| format!(" --without-broker {id}")).collect();
+            format!("go{}{without}", flag(order.trial_seconds.is_some(), "trial"))
+        }
+        Request::AllowRestart { question, .. } => format!(
+            "restart{}{}",
+            flag(question.despite_partitions, "despite-partitions"),
+            flag(question.despite_listeners, "despite-listeners")
+        ),
+        Request::Finalize { despite_brokers } => format!("finalize{}", flag(*despite_brokers, "despite-brokers")),
+        Request::Rollback { dry_run: false, despite_brokers, .. } => {
+            format!("rollback{}", flag(*despite_brokers, "despite-brokers"))
+        }
+        Request::HandOver { dry_run: false, release } => format!("hand-over --to {release}"),
+        Request::CallOffHandOver => "hand-over --undo".to_owned(),
+        Request::Mend => "verify --mend".to_owned(),
+        Request::AddVoter { id, .. } => format!("voter add {id}"),
+        Request::RemoveVoter { id } => format!("voter remove {id}"),
+        // Changes of metadata are not steps of the migration, and the metadata log has them.
+        Request::Change { .. } => return None,
+        #[cfg(feature = "random-changes")]
+        Request::Random { .. } => return None,
+        Request::Status
+        | Request::Health
+        | Request::CheckGo
+        | Request::CheckFinalize { .. }
+        | Request::Roll(_)
+        | Request::ReturnPermits { .. }
+        | Request::BeforeRestart { .. }
+        | Request::Verify { .. }
+        | Request::Rollback { dry_run: true, .. }
+        | Request::HandOver { dry_run: true, .. } => return None,
+    })
+}
+
+/// The audit log of one controller, for writing.
+#[derive(Debug, Clone)]
+pub struct AuditLog(PathBuf);
+
+impl AuditLog {
+    /// The audit log of a data directory. The file is created with its first entry.
+    pub fn of(data_dir: &Path) -> Self {
+        Self(data_dir.join(FILE))
+    }
+
+    /// Awaits `work`, which carries out `request`, and records it.
+    ///
+    /// # Errors
+    /// Those of `work`. An entry that can't be written is only logged, because a full disk must not prevent a rollback.
+    pub async fn around<T>(
+        &self,
+        operator: Option<String>,
+        request: &Request,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let Some(command) = command(request) else { return work.await };
+        let (at_ms, operator) =
+            (TimestampMs::from(SystemTime::now()).0, operator.unwrap_or_else(|| "unknown".to_owned()));
+        let entry = Entry { at_ms, operator, command, brokers: Vec::new(), result: None };
+        if let Request::AllowRestart { question, .. } = request {
+            // Refusals are left out, because `roll` asks twice a second until it may.
+            let permit = work.await?;
+            let brokers = question.among.iter().copied().collect();
+            self.append(&Entry { brokers, result: Some("permitted".to_owned()), ..entry }).await;
+            return Ok(permit);
+        }
+        // The step may take effect even if this controller dies before it has a result.
+        self.append(&entry).await;
+        let ended = work.await;
+        let result = ended.as_ref().map_or_else(Failure::what, |_| "done").to_owned();
+        self.append(&Entry { result: Some(result), ..entry }).await;
+        ended
+    }
+
+    async fn append(&self, entry: &Entry) {
+        // The first line break ends a line that was cut off.
+        let (path, line) = (self.0.clone(), format!("\n{}\n", serde_json::json!(entry)));
+        let written = blocking("the audit log was not written", move || {
+            let file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path);
+            file.and_then(|mut file| file.write_all(line.as_bytes()).and_then(|()| file.sync_data()))
+                .map_err(Failure::unwritten(&path))
+        });
+        if let Err(failure) = written.await {
+            tracing::warn!(?entry, "this is missing in the audit log: {failure}");
+        }
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_step_is_recorded_before_it_begins_and_a_torn_line_costs_no_other() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = [file_in(dir.path())];
+        fs::write(&files[0], r#"{"at_ms":17,"oper"#).unwrap();
+        let results = || read(&files).unwrap().into_iter().map(|it| (it.command, it.result)).collect::<Vec<_>>();
+        let command = || "finalize --despite-brokers".to_owned();
+        let work = async {
+            assert_eq!(results(), [(command(), None)]);
+            Err::<(), _>(Failure::blocked("not yet"))
+        };
+        AuditLog::of(dir.path()).around(None, &Request::Finalize { despite_brokers: true }, work).await.unwrap_err();
+        assert_eq!(results(), [(command(), Some("not yet".to_owned()))]);
+        fs::write(&files[0], "broker.id=1").unwrap();
+        read(&files).unwrap_err();
+    }
+}

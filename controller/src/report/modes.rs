@@ -1,0 +1,62 @@
+//! How many brokers were restarted into KRaft mode, at a cost that does not grow with the number of partitions.
+
+use metadata_core::image::MetadataImage;
+use serde::{Deserialize, Serialize};
+
+use super::ids;
+
+/// The brokers that are registered in the log, by the mode in which they were last started.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BrokerModes {
+    /// Brokers that were started in KRaft mode.
+    pub in_kraft_mode: Vec<i32>,
+    /// Brokers that are still to be restarted.
+    pub remaining: Vec<i32>,
+    /// Brokers of both kinds that are down, or still starting.
+    pub fenced: Vec<i32>,
+}
+
+impl BrokerModes {
+    /// The brokers of an image.
+    pub fn of(image: &MetadataImage) -> Self {
+        let mut modes = Self::default();
+        for (id, broker) in image.cluster().brokers() {
+            let alike = if broker.is_migrating_zk_broker { &mut modes.remaining } else { &mut modes.in_kraft_mode };
+            alike.push(id.0);
+            modes.fenced.extend(broker.fenced.then_some(id.0));
+        }
+        modes
+    }
+
+    /// For example "1 of 3 brokers in KRaft mode; still to be restarted: 1, 2"; `None` if no broker is registered.
+    pub fn line(&self) -> Option<String> {
+        let (done, all) = (self.in_kraft_mode.len(), self.in_kraft_mode.len() + self.remaining.len());
+        let lists = [("still to be restarted", &self.remaining), ("down or starting", &self.fenced)];
+        let lists = lists.into_iter().filter(|(_, brokers)| !brokers.is_empty());
+        let lists: String =
+            lists.map(|(what, brokers)| format!("; {what}: {}", ids(brokers.iter().copied()))).collect();
+        (all > 0).then(|| format!("{done} of {all} brokers in KRaft mode{lists}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::id::{NodeId, Position, TimestampMs};
+    use metadata_core::image::MetadataDelta;
+    use metadata_core::record::RegisterBrokerRecord;
+
+    use super::*;
+
+    #[test]
+    fn a_broker_that_died_after_its_restart_is_not_hidden_among_those_that_are_done() {
+        let mut delta = MetadataDelta::new(&MetadataImage::empty());
+        for (id, is_migrating_zk_broker, fenced) in [(10, true, false), (2, true, false), (1, false, true)] {
+            let broker =
+                RegisterBrokerRecord { broker_id: NodeId(id), is_migrating_zk_broker, fenced, ..Default::default() };
+            delta.replay(&broker.into()).unwrap();
+        }
+        let line = BrokerModes::of(&delta.apply(Position::START, TimestampMs(0))).line();
+        assert_eq!(line.unwrap(), "1 of 3 brokers in KRaft mode; still to be restarted: 2, 10; down or starting: 1");
+        assert_eq!(BrokerModes::of(&MetadataImage::empty()).line(), None);
+    }
+}

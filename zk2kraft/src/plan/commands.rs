@@ -1,0 +1,108 @@
+//! The commands of a runbook, and the ports that they open.
+
+use super::Known;
+
+/// The controllers' ports: for each other, for brokers in ZooKeeper mode, and for brokers in KRaft mode. Those for the
+/// listeners of clients follow the last one.
+const QUORUM: u16 = 9090;
+const ONE_RESTART: u16 = 9092;
+const KRAFT: u16 = 9093;
+const METRICS: u16 = 9404;
+
+impl Known {
+    /// A verb that asks the controllers.
+    pub(super) fn asking(&self, verb: &str) -> String {
+        format!("zk2kraft {verb}{}", self.choices.controllers_flags)
+    }
+
+    /// A verb that checks ZooKeeper and the brokers.
+    pub(super) fn checking(&self, verb: &str) -> String {
+        let mode = if self.choices.migration_mode { " --migration-mode" } else { "" };
+        format!("zk2kraft {verb}{}{mode}", self.cluster_flags())
+    }
+
+    /// The check that was made for this runbook.
+    pub(super) fn preflight(&self) -> String {
+        let ids: Vec<_> = self.choices.controllers.iter().map(|(id, _)| id.to_string()).collect();
+        format!("{} --node-ids {}{}", self.checking("preflight"), ids.join(","), self.choices.files_flags)
+    }
+
+    fn cluster_flags(&self) -> String {
+        let between = self.inter_broker_listener.as_ref().filter(|name| *name != "PLAINTEXT");
+        let between = between.map(|name| format!(" --inter-broker-listener {name}")).unwrap_or_default();
+        format!("{}{}{}{between}", self.choices.zookeeper_flags, self.choices.client_flag, self.choices.version_flag)
+    }
+
+    /// The listeners at which only clients are, each with the controllers' port for it. A controller can't pass a
+    /// client's certificate on to a broker, so it has no port for listeners with mTLS.
+    fn client_listeners(&self) -> impl Iterator<Item = (&String, u16)> {
+        let between = self.inter_broker_listener.as_ref().filter(|_| !self.choices.migration_mode);
+        let served = self.listeners.keys().filter(|name| !self.with_mtls.contains(*name));
+        served.filter(move |name| between.is_some_and(|between| between != *name)).zip(KRAFT + 1..)
+    }
+
+    pub(super) fn is_secured(&self) -> bool {
+        self.listeners.values().any(|protocol| protocol.sasl || protocol.tls)
+    }
+
+    fn has_tls(&self) -> bool {
+        self.listeners.values().any(|protocol| protocol.tls)
+    }
+
+    /// The command of each controller.
+    pub(super) fn migrate(&self) -> Vec<String> {
+        let controllers = &self.choices.controllers;
+        let at =
+            |port| controllers.iter().map(|(id, host)| format!("{id}@{host}:{port}")).collect::<Vec<_>>().join(",");
+        let mut shared =
+            format!("{} --quorum-voters {} --broker-voters {}", self.cluster_flags(), at(QUORUM), at(KRAFT));
+        if !self.choices.migration_mode {
+            shared += &format!(" --one-restart {}", at(ONE_RESTART));
+        }
+        shared.extend(self.client_listeners().map(|(name, port)| format!(" --client-listener {name}={}", at(port))));
+        let (certificate, key, authorities) =
+            ("/etc/kafka/controller.pem", "/etc/kafka/controller.key", "/etc/kafka/ca.pem");
+        if self.has_tls() {
+            shared += &format!(
+                " --broker-listener-cert {certificate} --broker-listener-key {key} --broker-listener-ca {authorities}"
+            );
+        }
+        // The log that controllers send each other has the credentials of the cluster's users.
+        if self.is_secured() {
+            shared +=
+                &format!(" --quorum-certificate {certificate} --quorum-key {key} --quorum-authorities {authorities}");
+        }
+        // This verb first prints the settings that brokers need for the migration mode.
+        let verb = if self.choices.migration_mode { "controller" } else { "migrate" };
+        let command = |(id, host): &(i32, String)| {
+            format!(
+                "zk2kraft {verb} --data-dir /var/lib/zk2kraft/{id} --node-id {id} --broker-listener {host}:{KRAFT} \
+                 --listen-metrics {host}:{METRICS}{shared}"
+            )
+        };
+        controllers.iter().map(command).collect()
+    }
+
+    pub(super) fn roll(&self) -> String {
+        format!(
+            "{} --at-once {} --config 'ssh {{host}} sudo cat /etc/kafka/server.properties' \
+             --restart 'ssh {{host}} sudo restart-in-kraft-mode'",
+            self.asking("roll"),
+            self.choices.at_once.max(1)
+        )
+    }
+
+    /// What firewalls must allow.
+    pub(super) fn ports(&self) -> String {
+        let between = self.inter_broker_listener.as_deref().unwrap_or("the inter-broker listener");
+        let mut ports = vec![format!("{QUORUM} for each other"), format!("{KRAFT} for each other and for brokers")];
+        if !self.choices.migration_mode {
+            ports.push(format!("{ONE_RESTART} for brokers and for clients of {between}"));
+        }
+        ports.extend(self.client_listeners().map(|(name, port)| format!("{port} for clients of {name}")));
+        format!(
+            "on the controllers {}, {METRICS} for Prometheus. They connect to ZooKeeper, and to every listener of the brokers",
+            ports.join(", ")
+        )
+    }
+}

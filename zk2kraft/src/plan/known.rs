@@ -1,0 +1,115 @@
+//! The facts from which a runbook is made.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use controller::BrokerModes;
+use controller::finding::{Finding, Severity, grouped};
+use controller::fit::registered;
+use controller::roll::{RollQuestion, Schedule, schedule};
+use kafka_config::SecurityProtocol;
+
+use crate::preflight::Cluster;
+
+/// How far a migration is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reached {
+    /// No controller is known to run.
+    #[default]
+    Nothing,
+    /// The controllers run, and have copied nothing.
+    Controllers,
+    /// Every change goes to the log and to ZooKeeper.
+    DualWrite,
+    /// ZooKeeper is no longer written to.
+    Finalized,
+    /// The log belongs to Apache Kafka's controllers.
+    HandedOver,
+}
+
+/// What the operator has chosen. Flags are ready for a shell, and each begins with a space.
+#[derive(Debug, Clone, Default)]
+pub struct Choices {
+    /// The controllers' ids, and their machines.
+    pub controllers: Vec<(i32, String)>,
+    /// The flags with which verbs find the controllers.
+    pub controllers_flags: String,
+    /// The flags with which they find ZooKeeper.
+    pub zookeeper_flags: String,
+    /// `--broker-client-config`, if it was given.
+    pub client_flag: String,
+    /// `--metadata-version`, unless it is the default.
+    pub version_flag: String,
+    /// `--broker-config` for each of the brokers' files.
+    pub files_flags: String,
+    /// The listener between brokers, if the operator has named it.
+    pub inter_broker_listener: Option<String>,
+    /// Whether each broker is first restarted with migration settings.
+    pub migration_mode: bool,
+    /// How many brokers may be restarted at the same time.
+    pub at_once: usize,
+    /// How long a restart takes, until the broker is back and in sync.
+    pub restart_minutes: u64,
+}
+
+/// What is known of a cluster and of its migration.
+#[derive(Debug, Clone, Default)]
+pub struct Known {
+    /// What the operator has chosen.
+    pub choices: Choices,
+    /// How far the migration is.
+    pub reached: Reached,
+    /// The brokers in the controllers' log.
+    pub modes: BrokerModes,
+    /// How many causes `preflight` has for a refusal.
+    pub blockers: usize,
+    /// How many partitions there are.
+    pub partitions: usize,
+    /// The brokers' listeners, by name.
+    pub listeners: BTreeMap<String, SecurityProtocol>,
+    /// Those at which clients authenticate with mTLS alone.
+    pub with_mtls: BTreeSet<String>,
+    /// The listener between brokers; `None` if they have several, and did not say which one it is.
+    pub inter_broker_listener: Option<String>,
+    /// The address at that listener of each broker that runs in ZooKeeper mode.
+    pub addresses: BTreeMap<i32, String>,
+    /// The rack of each of them.
+    pub racks: BTreeMap<i32, Option<String>>,
+    /// The order of their restarts.
+    pub schedule: Schedule,
+    /// Brokers that have replicas, were not restarted yet, and are down.
+    pub away: Vec<i32>,
+}
+
+impl Known {
+    /// Adds what ZooKeeper and its brokers show. `min_in_sync` is the `min.insync.replicas` in the brokers' files.
+    #[must_use]
+    pub fn seeing(mut self, cluster: &Cluster, findings: &[Finding], min_in_sync: Option<usize>) -> Self {
+        let settings = || cluster.described.settings.values();
+        self.blockers = grouped(findings).iter().filter(|group| group.code.severity() == Severity::Blocker).count();
+        self.listeners = registered(&cluster.brokers).map(|(_, name, protocol)| (name, protocol)).collect();
+        let has_mtls = |name: &&String| settings().any(|broker| broker.has_mtls_at(name));
+        self.with_mtls = self.listeners.keys().filter(has_mtls).cloned().collect();
+        let only = self.listeners.keys().next().filter(|_| self.listeners.len() == 1).cloned();
+        let told = settings().next().map(|broker| broker.inter_broker_listener());
+        self.inter_broker_listener = self.choices.inter_broker_listener.clone().or(told).or(only);
+        for (id, broker) in cluster.brokers.iter().filter(|(id, _)| !self.modes.in_kraft_mode.contains(&id.0)) {
+            let between = self.inter_broker_listener.as_ref().and_then(|name| broker.endpoints.get(name));
+            self.addresses.extend(between.or(broker.endpoints.values().next()).map(|at| (id.0, at.to_string())));
+            self.racks.insert(id.0, broker.rack.clone());
+        }
+        let Some(image) = &cluster.image else {
+            // Without the partitions it is unknown which brokers may be down together.
+            self.schedule.groups = self.racks.keys().map(|id| vec![*id]).collect();
+            return self;
+        };
+        let min_in_sync = settings().filter_map(|broker| broker.min_in_sync()).chain(min_in_sync).max();
+        let question = RollQuestion { at_once: self.choices.at_once, min_in_sync, ..RollQuestion::default() };
+        self.partitions = image.topics().partition_count();
+        self.schedule = schedule(image, &self.racks, &question);
+        let with_replicas = image.topics().all_partitions().flat_map(|(_, it)| it.replicas.iter().map(|id| id.0));
+        let mut away: BTreeSet<i32> = with_replicas.chain(self.modes.remaining.iter().copied()).collect();
+        away.retain(|id| !self.racks.contains_key(id) && !self.modes.in_kraft_mode.contains(id));
+        self.away = away.into_iter().collect();
+        self
+    }
+}

@@ -1,0 +1,80 @@
+use controller::BrokerModes;
+use controller::roll::Schedule;
+use kafka_config::SecurityProtocol;
+
+use super::*;
+use crate::documents::assert_can_be_typed;
+
+/// Brokers 1 and 2 may be restarted together, and 3 after them.
+fn known() -> Known {
+    let choices = Choices {
+        controllers: vec![(3000, "a".to_owned()), (3001, "b".to_owned())],
+        controllers_flags: " --data-dir a,b:/d".to_owned(),
+        zookeeper_flags: " --zookeeper z:2181/kafka".to_owned(),
+        client_flag: " --broker-client-config c".to_owned(),
+        version_flag: " --metadata-version 3.8".to_owned(),
+        files_flags: " --broker-config 1.properties".to_owned(),
+        restart_minutes: 25,
+        ..Choices::default()
+    };
+    let tls = SecurityProtocol { tls: true, sasl: false };
+    Known {
+        choices,
+        listeners: [("CLIENTS".to_owned(), tls), ("INTERNAL".to_owned(), SecurityProtocol::PLAINTEXT)].into(),
+        inter_broker_listener: Some("INTERNAL".to_owned()),
+        racks: [(1, None), (2, None), (3, None)].into(),
+        schedule: Schedule { groups: vec![vec![1, 2], vec![3]], held_back: vec![] },
+        ..Known::default()
+    }
+}
+
+fn in_migration_mode() -> Known {
+    Known { choices: Choices { migration_mode: true, ..known().choices }, ..known() }
+}
+
+#[test]
+fn a_step_is_done_only_if_the_cluster_shows_it() {
+    use Reached::{Controllers, DualWrite, Finalized, HandedOver};
+    let restarted = |reached, fenced: &[i32]| Known {
+        reached,
+        modes: BrokerModes { in_kraft_mode: vec![1, 2, 3], remaining: vec![], fenced: fenced.to_vec() },
+        schedule: Schedule::default(),
+        ..known()
+    };
+    let needed = Schedule { groups: vec![], held_back: vec![1] };
+    for (what, known, expected) in [
+        ("a blocker", Known { blockers: 1, ..known() }, "!? ?     "),
+        ("no broker answered", Known { inter_broker_listener: None, ..known() }, "!? ?     "),
+        ("a broker can't be spared", Known { schedule: needed, ..known() }, "x? ? !   "),
+        ("the controllers run", Known { reached: Controllers, ..known() }, "x?x?     "),
+        ("its own migration is no blocker", Known { reached: DualWrite, blockers: 1, ..known() }, "x?x?x    "),
+        ("one was down all the time", Known { away: vec![4], ..restarted(DualWrite, &[]) }, "x?x?x    "),
+        ("one died after its restart", restarted(DualWrite, &[2]), "x?x?x!   "),
+        ("all are restarted", restarted(DualWrite, &[]), "x?x?xx   "),
+        ("finalized", restarted(Finalized, &[]), "x?x?xxx  "),
+        ("handed over", restarted(HandedOver, &[]), "x?x?xxxx?"),
+    ] {
+        let marks: String = Runbook::of(&known).steps.iter().map(|step| &step.state.mark()[1..2]).collect();
+        assert_eq!(marks, expected, "{what}");
+    }
+}
+
+#[test]
+fn the_night_is_as_long_as_the_restarts_that_remain() {
+    let under_way = Known { reached: Reached::DualWrite, ..known() };
+    for (known, time) in [(known(), "51 min"), (under_way, "50 min"), (in_migration_mode(), "2 h 6 min")] {
+        assert_eq!(Runbook::of(&known).parts()[1].1, format!("The night: about {time} to go"));
+    }
+}
+
+#[test]
+fn every_command_can_be_typed_and_has_the_listeners_of_this_cluster() {
+    let with_mtls = Known { with_mtls: ["CLIENTS".to_owned()].into(), ..known() };
+    for (known, has_clients) in [(known(), true), (with_mtls, false), (in_migration_mode(), false)] {
+        let commands: Vec<_> = Runbook::of(&known).steps.into_iter().flat_map(|step| step.commands).collect();
+        commands.iter().filter(|it| !it.starts_with("kafka-")).for_each(|command| assert_can_be_typed(command));
+        let second = commands.iter().find(|command| command.contains("--node-id 3001")).unwrap();
+        assert!(second.contains("--inter-broker-listener INTERNAL") && second.contains("--broker-listener b:9093"));
+        assert_eq!(second.contains("--client-listener CLIENTS=3000@a:9094,3001@b:9094"), has_clients, "{second}");
+    }
+}

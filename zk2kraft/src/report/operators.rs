@@ -1,0 +1,57 @@
+//! Who did what, from the controllers' audit logs.
+
+use std::collections::BTreeSet;
+
+use controller::audit::Entry;
+use maud::{Markup, html};
+
+use super::Report;
+use super::page::{SECONDS, table, utc};
+
+pub(super) fn by_whom(report: &Report) -> Markup {
+    html! {
+        h2 { "By whom" }
+        @if report.audit_logs.is_empty() { p { "No audit log was found." } } @else {
+            (table(&["When", "Who", "What", "Result"], &rows(&report.audit)))
+            p.soft { "The names are those that the operators' machines gave." }
+        }
+        p.soft { "Each controller records the requests that it received; " code { "--audit-log" } " adds the logs of other machines." }
+    }
+}
+
+/// One row for what an operator did several times in a row, such as the restarts of forty brokers.
+fn rows(entries: &[Entry]) -> Vec<[String; 4]> {
+    let alike = entries.chunk_by(|a, b| (&a.operator, &a.command, &a.result) == (&b.operator, &b.command, &b.result));
+    let row = |alike: &[Entry]| {
+        let Entry { at_ms, operator, command, result, .. } = alike.first()?;
+        let brokers: BTreeSet<i32> = alike.iter().flat_map(|entry| entry.brokers.iter().copied()).collect();
+        let brokers: Vec<_> = brokers.iter().map(ToString::to_string).collect();
+        let more = match (brokers.len(), alike.len()) {
+            (0, 1) => String::new(),
+            (0, times) => format!(", {times} times"),
+            (count, _) => format!(" of broker{} {}", if count == 1 { "" } else { "s" }, brokers.join(", ")),
+        };
+        let result = result.as_deref().unwrap_or("unknown: this controller has not seen the end");
+        Some([utc(*at_ms, SECONDS), operator.clone(), format!("`{command}`{more}"), result.to_owned()])
+    };
+    alike.filter_map(row).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_restarts_of_one_operator_are_one_row() {
+        let restart = |(operator, id): (&str, i32)| Entry {
+            at_ms: 0,
+            operator: operator.to_owned(),
+            command: "restart".to_owned(),
+            brokers: vec![id],
+            result: Some("permitted".to_owned()),
+        };
+        let rows = rows(&[("night", 10), ("night", 2), ("night", 2), ("day", 3)].map(restart));
+        let rows: Vec<_> = rows.iter().map(|[_, who, what, _]| format!("{who}: {what}")).collect();
+        assert_eq!(rows, ["night: `restart` of brokers 2, 10", "day: `restart` of broker 3"]);
+    }
+}
