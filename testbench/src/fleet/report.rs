@@ -19,6 +19,8 @@ pub(crate) struct FleetReport {
     pub(crate) status_seconds: Option<f64>,
     /// How long `next` takes, including the start of the program.
     pub(crate) next_seconds: Option<f64>,
+    /// How long `wait` took for the last broker, which was already back.
+    pub(crate) wait_seconds: Option<f64>,
     /// The phase in which topics are created and deleted, if requested.
     pub(crate) held: Option<Held>,
     /// The simultaneous death of the leading controller and a broker.
@@ -89,6 +91,7 @@ impl FleetReport {
             takeover: None,
             status_seconds: None,
             next_seconds: None,
+            wait_seconds: None,
             held: None,
             deaths: None,
             restarts: Vec::new(),
@@ -112,6 +115,7 @@ impl FleetReport {
             ("  of that, the copy", takeover.and_then(|it| it.copy_seconds)),
             ("status", self.status_seconds),
             ("next", self.next_seconds),
+            ("wait", self.wait_seconds),
             ("the leading controller and a broker die: until another leads", deaths.map(|it| it.elected_seconds)),
             ("  until every broker knows the new leader", deaths.map(|it| it.heard_seconds)),
             ("  until every partition has a leader, and its brokers know it", deaths.map(|it| it.led_seconds)),
@@ -124,7 +128,7 @@ impl FleetReport {
 }
 
 /// Number of figures.
-const FIGURES: usize = 13;
+const FIGURES: usize = 14;
 
 /// The report as text, for people: the fleets of each size side by side, and the last time divided by the first.
 pub(crate) fn lines(fleets: &[FleetReport]) -> Vec<String> {

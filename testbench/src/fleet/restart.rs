@@ -38,7 +38,7 @@ impl Journey<'_> {
         }
     }
 
-    async fn restart(&self, broker: i32) -> Result<Restart, Failure> {
+    async fn restart(&mut self, broker: i32) -> Result<Restart, Failure> {
         let mut leaves_seconds = 0.0;
         if self.brokers.alive().contains(&broker) {
             let began = Instant::now();
@@ -52,7 +52,9 @@ impl Journey<'_> {
         let let_in = Instant::now();
         self.until("every replica is in sync", || self.brokers.out_of_sync() == 0).await?;
         let known = self.knows_all("a broker is back").await?;
-        self.controllers.verb("wait", &["--broker", &broker.to_string(), "--within", WITHIN]).await?;
+        let asked = Instant::now();
+        let waited = self.controllers.verb("wait", &["--broker", &broker.to_string(), "--within", WITHIN]).await?;
+        self.report.wait_seconds = waited.map(|_| asked.elapsed().as_secs_f64());
         Ok(Restart {
             broker,
             leaves_seconds,

@@ -16,7 +16,7 @@ use std::process::{Command, ExitCode};
 const TOOLS: [&str; 6] = ["ci", "codegen", "dist", "fix", "prove", "test"];
 
 /// Verbs that run long enough to justify an optimized build.
-const COMPUTING: [&str; 4] = ["bench", "chaos", "fleet", "sim"];
+const COMPUTING: [&str; 3] = ["bench", "chaos", "sim"];
 
 /// Flags that only print text, for which any build will do.
 const ASKING: [&str; 4] = ["--help", "-h", "--list", "--list-mutants"];
@@ -88,19 +88,25 @@ enum Profile {
     Dev,
     /// Runs quickly; see `Cargo.toml`.
     Optimized,
+    /// As the installed program is built, because `fleet` measures what operators will see.
+    Release,
 }
 
 impl Profile {
     /// The profile for the verb in these arguments.
     fn of(arguments: &[OsString]) -> Self {
-        let computes = verb(arguments).is_some_and(|verb| COMPUTING.iter().any(|name| verb == *name));
-        if computes && !arguments.iter().any(asks) { Self::Optimized } else { Self::Dev }
+        match verb(arguments).filter(|_| !arguments.iter().any(asks)) {
+            Some(verb) if verb == "fleet" => Self::Release,
+            Some(verb) if COMPUTING.iter().any(|name| verb == *name) => Self::Optimized,
+            _ => Self::Dev,
+        }
     }
 
     fn name(self) -> &'static str {
         match self {
             Self::Dev => "dev",
             Self::Optimized => "optimized",
+            Self::Release => "release",
         }
     }
 
@@ -109,6 +115,7 @@ impl Profile {
         match self {
             Self::Dev => "debug",
             Self::Optimized => "optimized",
+            Self::Release => "release",
         }
     }
 
@@ -116,7 +123,7 @@ impl Profile {
     fn first_build(self) -> &'static str {
         match self {
             Self::Dev => "building the command line first: two to five minutes on two cores, later calls are quick",
-            Self::Optimized => {
+            Self::Optimized | Self::Release => {
                 "building with optimization first, because this verb computes for a long time: ten minutes or more on two cores, \
                  later calls are quick"
             }
@@ -212,6 +219,7 @@ mod tests {
             ("sim --seconds 60", Profile::Optimized),
             ("--json chaos --kills 3", Profile::Optimized),
             ("bench append", Profile::Optimized),
+            ("fleet --brokers 5", Profile::Release),
             ("sim --help", Profile::Dev),
             ("sim --list-mutants", Profile::Dev),
             ("chaos --list", Profile::Dev),

@@ -2,12 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use controller::control::{Request, ask};
 use controller::failure::Failure;
-use controller::{LogOnDisk, who_holds};
+use controller::{HealthReport, LogOnDisk, who_holds};
 use metadata_core::id::NodeId;
+use tokio::time::timeout;
 
-use super::look_at;
 use super::view::{FleetView, MemberView};
+use super::{ANSWER_WITHIN, look_at};
 
 /// The prefix of each data directory's name.
 const PREFIX: &str = "controller-";
@@ -68,20 +70,16 @@ pub async fn leader_dir(path: &Path) -> Result<PathBuf, Failure> {
     }
     let (mut said, mut running) = (Vec::new(), false);
     for member in &members {
-        match look_at(&member.data_dir).await {
-            MemberView::Answers(status) => {
-                let quorum = status.quorum.as_ref();
-                if quorum.is_some_and(|quorum| quorum.leader == Some(member.id.0)) {
-                    return Ok(member.data_dir.clone());
-                }
-                running = true;
-                said.push(format!("controller {} does not lead", member.id));
-            }
-            other => {
-                running |= who_holds(&member.data_dir).is_some();
-                said.push(format!("controller {}: {}", member.id, other.word()));
-            }
-        }
+        // A whole status would cost the leader a walk over all topics and configs.
+        let health = timeout(ANSWER_WITHIN, ask::<HealthReport>(&member.data_dir, &Request::Health, |_| {})).await;
+        let why = match &health {
+            Ok(Ok(Some(health))) if health.leader == Some(member.id.0) => return Ok(member.data_dir.clone()),
+            Ok(Ok(Some(_))) => "does not lead".to_owned(),
+            Ok(Err(failure)) => format!("can't be asked: {failure}"),
+            Ok(Ok(None)) | Err(_) => "does not answer".to_owned(),
+        };
+        running |= matches!(health, Ok(Ok(Some(_)))) || who_holds(&member.data_dir).is_some();
+        said.push(format!("controller {} {why}", member.id));
     }
     if !running {
         return Ok(longest_log(members));
