@@ -107,12 +107,18 @@ fn is_online(directory: DirectoryId, told: &[DirectoryId]) -> bool {
 
 /// Most partitions need no change. To find that out for a million of them whenever a broker comes or goes, each broker
 /// is examined only once: this has the brokers that may stay, with the directories that they have reported.
-struct Staying<'a>(BTreeMap<NodeId, &'a [DirectoryId]>);
+#[derive(Debug, Default)]
+struct Staying(BTreeMap<NodeId, Vec<DirectoryId>>);
 
-impl<'a> Staying<'a> {
-    fn of(fitness: &ClusterFitness<'a>) -> Self {
+impl Staying {
+    fn of(fitness: &ClusterFitness<'_>) -> Self {
         let brokers = fitness.image.cluster().brokers().filter(|(id, _)| fitness.may_stay(*id));
-        Self(brokers.map(|(id, broker)| (id, &*broker.directories)).collect())
+        Self(brokers.map(|(id, broker)| (id, broker.directories.to_vec())).collect())
+    }
+
+    /// Whether every replica that could stay `before` still can.
+    fn includes(&self, before: &Self) -> bool {
+        before.0.iter().all(|(id, directories)| self.0.get(id) == Some(directories))
     }
 
     /// Whether the leader and the whole ISR may stay.
@@ -161,10 +167,38 @@ pub fn raises_epoch_for_old_brokers(image: &MetadataImage) -> bool {
 /// The changes that are due, in the order of the partitions, at most `max` of them. `unclean` is as in
 /// [`allows_unclean`].
 pub fn elections(fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
-    let staying = Staying::of(fitness);
-    let partitions = fitness.image.topics().all_partitions().filter(|(_, now)| !staying.have(now));
-    let due = partitions.filter_map(|(place, now)| election(fitness, unclean, place, now));
-    due.map(MetadataRecord::from).take(max).collect()
+    Elections::default().due(fitness, unclean, max)
+}
+
+/// Finds [`elections`] again and again. It goes through all partitions only when a broker or a directory has gone;
+/// otherwise it looks at those that have changed since the last time, and at those that were not in order then.
+#[derive(Debug, Default)]
+pub struct Elections {
+    seen: Option<MetadataImage>,
+    staying: Staying,
+    /// The partitions of `seen` that have no leader, or a replica in the ISR that may not stay.
+    unsettled: BTreeSet<TopicPartition>,
+}
+
+impl Elections {
+    /// The same as [`elections`], whichever images it has seen before, and whether or not their changes were made.
+    pub fn due(&mut self, fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
+        let (topics, staying) = (fitness.image.topics(), Staying::of(fitness));
+        let now = |place: &TopicPartition| topics.partition(place.topic_id, place.partition);
+        match self.seen.replace(fitness.image.clone()) {
+            Some(seen) if !seen.topics().is_empty() && staying.includes(&self.staying) => {
+                self.unsettled.extend(topics.partitions_changed_since(seen.topics()));
+                self.unsettled.retain(|place| now(place).is_some_and(|now| !staying.have(now)));
+            }
+            _ => {
+                let unsettled = topics.all_partitions().filter(|(_, now)| !staying.have(now));
+                self.unsettled = unsettled.map(|(place, _)| place).collect();
+            }
+        }
+        self.staying = staying;
+        let due = self.unsettled.iter().filter_map(|place| election(fitness, unclean, *place, now(place)?));
+        due.map(MetadataRecord::from).take(max).collect()
+    }
 }
 
 /// The change that is due in one partition, whose current state is `now`.

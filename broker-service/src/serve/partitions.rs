@@ -2,7 +2,7 @@
 //! come and go.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kafka_protocol::messages::alter_partition_request::PartitionData as Asked;
@@ -26,7 +26,7 @@ use crate::convert::{broker, brokers, from_kafka, node, to_kafka};
 use crate::decide::alter_partition::{self, Outcome, alter_partitions};
 use crate::decide::assign_directories::assign_directories;
 use crate::decide::elect_leaders::{Wanted, elect_leaders};
-use crate::decide::elections::{ClusterFitness, alive_in_zookeeper, elections};
+use crate::decide::elections::{ClusterFitness, Elections, alive_in_zookeeper};
 use crate::decide::{Decided, producer_ids};
 use crate::error::KafkaError;
 use crate::write::MetadataWriter;
@@ -134,13 +134,18 @@ impl Partitions {
     /// this controller leads. Runs until the log has stopped.
     pub(super) async fn watch(&self) {
         let mut there = self.migration.brokers_in_zookeeper();
+        let mut elections = Mutex::default();
         while let Ok(now) = self.log.leadership(None).await {
             let image = self.log.image();
             // Changes from here on count as new.
             there.mark_unchanged();
             let look_again = match now.active {
-                true => self.elect(now.epoch).await,
-                false => Some(self.unclean.look_every),
+                true => self.elect(now.epoch, &elections).await,
+                false => {
+                    // A follower must not keep an old image in memory.
+                    elections = Mutex::default();
+                    Some(self.unclean.look_every)
+                }
             };
             // More changes may be due than one append can hold.
             let Some(look_again) = look_again else { continue };
@@ -171,11 +176,12 @@ impl Partitions {
     }
 
     /// When to check again even without news; `None` for at once, because something was written.
-    async fn elect(&self, epoch: KRaftLeaderEpoch) -> Option<Duration> {
+    async fn elect(&self, epoch: KRaftLeaderEpoch, elections: &Mutex<Elections>) -> Option<Duration> {
         let decide = |image: &_| {
             let there = alive(&self.migration, image);
             let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
-            let records = elections(&fitness, self.unclean.by_default, RECORDS_PER_BATCH_MAX);
+            let mut elections = elections.lock().unwrap_or_else(PoisonError::into_inner);
+            let records = elections.due(&fitness, self.unclean.by_default, RECORDS_PER_BATCH_MAX);
             // A broker that is down keeps its partitions until it is fenced.
             let is_gone = |id, broker: &BrokerRegistration| {
                 broker.is_migrating_zk_broker && !broker.fenced && !there.contains(&id)

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 
 use super::partition::PartitionRegistration;
 use crate::id::{PartitionId, TopicId};
@@ -92,6 +93,13 @@ impl TopicsImage {
     /// The partition map, for a cheap difference between two images, because they share what is equal.
     pub fn partition_map(&self) -> &OrdMap<TopicPartition, Arc<PartitionRegistration>> {
         &self.partitions
+    }
+
+    /// The partitions that were added, changed or removed since `before`, at the cost of what the two don't share.
+    pub fn partitions_changed_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = TopicPartition> {
+        before.partitions.diff(&self.partitions).map(|item| match item {
+            DiffItem::Add(place, _) | DiffItem::Remove(place, _) | DiffItem::Update { new: (place, _), .. } => *place,
+        })
     }
 
     pub(super) fn insert(&mut self, id: TopicId, name: &str) -> Result<(), String> {

@@ -203,3 +203,31 @@ fn leader_epochs_are_raised_on_shrinking_for_brokers_that_need_it() {
         assert_eq!(raises_epoch_for_old_brokers(&image(state, [level(version)])), raises, "{state} at {version}");
     }
 }
+
+#[test]
+fn what_was_seen_before_makes_no_difference_to_the_elections() {
+    use crate::decide::testkit::{image, partition};
+
+    let [first, second] = [1, 2].map(|id| DirectoryId(metadata_core::uuid::Uuid::from_u64_pair(7, id)));
+    let broker = |id, fenced, log_dirs: &[DirectoryId]| -> MetadataRecord {
+        RegisterBrokerRecord { broker_id: NodeId(id), fenced, log_dirs: log_dirs.to_vec(), ..Default::default() }.into()
+    };
+    let brokers = [broker(1, false, &[first, second]), broker(1, false, &[second]), broker(1, true, &[first, second])];
+    let partitions: [(i32, &[i32], i32); 5] =
+        [(0, &[1, 2], 1), (0, &[1, 2], 2), (0, &[2], 2), (0, &[1], -1), (1, &[1], 1)];
+    let mut images = Vec::new();
+    for (one, (number, isr, leader)) in brokers.iter().flat_map(|one| partitions.map(|partition| (one, partition))) {
+        let mut partition = partition(number, &[1, 2], isr, leader);
+        partition.directories = vec![first, DirectoryId::UNASSIGNED];
+        images.push(image(ZkMigrationState::Migration, [one.clone(), broker(2, false, &[]), partition.into()]));
+    }
+    let (mut remembering, mut found) = (Elections::default(), 0);
+    for image in images.iter().flat_map(|before| images.iter().flat_map(move |after| [before, after])) {
+        let fitness = ClusterFitness { image, in_zookeeper: None };
+        let each = image.topics().all_partitions().filter_map(|(place, now)| election(&fitness, false, place, now));
+        let expected: Vec<MetadataRecord> = each.map(Into::into).collect();
+        found += expected.len();
+        assert_eq!(remembering.due(&fitness, false, 9), expected);
+    }
+    assert!(found > 100, "{found}");
+}
