@@ -107,14 +107,21 @@ impl Journey<'_> {
     /// is not included.
     pub(super) async fn knows_all(&self, when: &str) -> Result<Instant, Failure> {
         let deadline = Instant::now() + PATIENCE;
+        let mut known = None;
         loop {
             let found = self.finds(when, StandIns::unaware).await?;
+            let seen = self.brokers.image().position();
             // The log may have been read before its latest records, and a broker may have forgotten what it knew.
             self.brokers.have_read_the_log().await;
+            let was_complete = self.brokers.image().position() == seen;
             let unaware = self.unaware(StandIns::unaware_of_any);
             if unaware.is_none() {
-                return Ok(found);
+                return Ok(known.unwrap_or(found));
             }
+            // The check of all partitions takes many seconds. If something new happens meanwhile, such as the periodic
+            // election of preferred leaders, it must be repeated, but that time does not belong to this step.
+            let is_new = was_complete && self.brokers.image().position() != seen;
+            known = known.or(is_new.then_some(found));
             late(deadline, when).map_err(|failure| failure.why(unaware.to_string()))?;
         }
     }

@@ -122,11 +122,7 @@ impl Compared {
             let partitions = image.topics().all_partitions().filter(|(_, now)| concerns(now));
             due.extend(partitions.map(|(place, _)| place));
         }
-        for item in before.topics().partition_map().diff(image.topics().partition_map()) {
-            if let DiffItem::Add(place, _) | DiffItem::Update { new: (place, _), .. } = item {
-                due.insert(*place);
-            }
-        }
+        due.extend(image.topics().partitions_changed_since(before.topics()));
         for item in before_told.diff(told) {
             let name = match item {
                 // It was sent what it already had.

@@ -1,6 +1,6 @@
 //! The replicas on a broker, and the ISR changes that it wants: `ReplicaManager` and `Partition`, without any messages.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 
 use broker_service::KafkaError;
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
@@ -33,15 +33,15 @@ struct Replica {
 #[derive(Debug, Clone)]
 pub(super) struct Replicas {
     own: BrokerId,
-    all: BTreeMap<Place, Replica>,
-    /// Partitions that this broker leads, and whose ISR lacks a replica that might keep up.
-    short: BTreeSet<Place>,
+    all: HashMap<Place, Replica>,
+    /// Partitions that this broker leads, and whose ISR lacks a replica that might keep up, with those replicas.
+    short: BTreeMap<Place, Vec<BrokerId>>,
 }
 
 impl Replicas {
     /// The replicas of `topics` on this broker.
     pub(super) fn new(own: BrokerId, topics: &Topics) -> Self {
-        let mut replicas = Self { own, all: BTreeMap::new(), short: BTreeSet::new() };
+        let mut replicas = Self { own, all: HashMap::new(), short: BTreeMap::new() };
         for (name, topic) in topics {
             for (number, now) in topic.partitions.iter().filter(|(_, now)| now.replicas.contains(&own)) {
                 let behind = now.replicas.iter().filter(|id| !now.isr.contains(id)).copied().collect();
@@ -55,7 +55,7 @@ impl Replicas {
         let Partition { leader, isr, replicas, .. } = &replica.now;
         let may_join = |id: &BrokerId| !isr.contains(id) && !replica.behind.contains(id);
         match *leader == self.own && replicas.iter().any(may_join) {
-            true => self.short.insert(place.clone()),
+            true => self.short.insert(place.clone(), replicas.iter().copied().filter(may_join).collect()),
             false => self.short.remove(&place),
         };
         self.all.insert(place, replica);
@@ -134,13 +134,12 @@ impl Replicas {
     /// `follows` tells which brokers fetch.
     pub(super) fn wanted(&self, follows: impl Fn(BrokerId) -> bool) -> Vec<TopicData> {
         let mut topics: Vec<TopicData> = Vec::new();
-        for place in &self.short {
-            let Some(Replica { topic_id, now, behind }) = self.all.get(place) else { continue };
-            let joins = |id: &&BrokerId| !now.isr.contains(id) && !behind.contains(id) && follows(**id);
-            let joining: Vec<_> = now.replicas.iter().filter(joins).collect();
+        for (place, missing) in &self.short {
+            let joining: Vec<_> = missing.iter().filter(|id| follows(**id)).collect();
             if joining.is_empty() {
                 continue;
             }
+            let Some(Replica { topic_id, now, .. }) = self.all.get(place) else { continue };
             let isr = now.isr.iter().chain(joining).map(|id| BrokerState::default().with_broker_id(*id));
             let partition = PartitionData::default()
                 .with_partition_index(place.1)
@@ -156,7 +155,7 @@ impl Replicas {
     /// time.
     pub(super) fn altered(&mut self, answer: &AlterPartitionResponse) {
         let place = |place: &Place| Some(((self.all.get(place)?.topic_id, place.1), place.clone()));
-        let asked: HashMap<(Uuid, i32), Place> = self.short.iter().filter_map(place).collect();
+        let asked: HashMap<(Uuid, i32), Place> = self.short.keys().filter_map(place).collect();
         for topic in &answer.topics {
             for decided in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
                 let Some(place) = asked.get(&(topic.topic_id, decided.partition_index)) else { continue };
