@@ -14,6 +14,7 @@
 //! - [`settings`]: the relevant settings of Kafka's configuration files.
 //! - [`mod@write`]: the one way into the log, past the migration's gate.
 //! - [`channel`]: the requests to brokers in ZooKeeper mode, with a queue and a connection for each.
+//! - [`kerberos`]: both sides of SASL GSSAPI (feature `kerberos`).
 //! - [`proof`]: whether such a broker works with this controller, according to its own behaviour.
 //!
 //! Brokers connect in clear text or over TLS ([`wire::ListenerSecurity`]). Connections to brokers use what the brokers'
@@ -28,6 +29,9 @@ pub mod decide;
 mod error;
 #[cfg(test)]
 mod golden;
+#[cfg(any(feature = "kerberos", feature = "tls"))]
+mod java_regex;
+pub mod kerberos;
 mod principal;
 pub mod proof;
 mod scram_hash;

@@ -88,11 +88,16 @@ impl BrokerConfig {
 
     /// The TLS settings that apply only to its listener for traffic between brokers, without the listener's name.
     pub(crate) fn tls_between_brokers(&self) -> Vec<(&str, &str)> {
+        self.between_brokers("ssl.")
+    }
+
+    /// The settings with this beginning that only its listener between brokers has, without the listener's prefix.
+    pub(crate) fn between_brokers(&self, beginning: &str) -> Vec<(&str, &str)> {
         let name = self.properties.get("inter.broker.listener.name");
         let name = name.or_else(|| self.properties.get("security.inter.broker.protocol")).unwrap_or("PLAINTEXT");
         let own = format!("listener.name.{}.", name.trim().to_lowercase());
         let settings = self.written.iter().filter_map(|(key, value)| Some((key.strip_prefix(&own)?, value)));
-        settings.filter(|(setting, _)| setting.starts_with("ssl.")).collect()
+        settings.filter(|(setting, _)| setting.starts_with(beginning)).collect()
     }
 
     /// Its listeners, as `NAME://host:port`.

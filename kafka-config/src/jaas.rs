@@ -7,6 +7,12 @@ use std::str::Chars;
 /// Kafka's login module for SASL PLAIN.
 pub const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
+/// Java's login module for Kerberos.
+pub const KERBEROS_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
+
+/// Kafka's login module for SASL OAUTHBEARER.
+pub const OAUTH_MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
+
 /// The prefix of user names in the options of that module.
 pub const USER: &str = "user_";
 

@@ -52,11 +52,13 @@ use self::encoded::Encodings;
 pub use self::followers::{Followable, ask_if_followable};
 use self::probe::Probes;
 use self::queue::Queue;
-pub use self::sasl::{SaslCredentials, SaslMechanism};
+pub(crate) use self::sasl::owner_of_token;
+pub use self::sasl::{OAUTHBEARER, OAuthLogin, SaslCredentials, SaslMechanism, TokenProvider, TokenSource};
 pub use self::security::{BrokerFiles, ChannelSecurity, IdentityFiles};
 pub use self::settings::{
     BrokerSettings, ControllerSettings, KNOWN_AUTHORIZERS, Objection, Unfit, contradicted, objections,
 };
+pub(crate) use self::trouble::Trouble;
 use self::trouble::Troubles;
 
 /// The most requests that wait for one broker; an empty queue accepts any number. While a broker is busy with them,

@@ -2,6 +2,7 @@
 //! credentials for it.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_config::SecurityProtocol;
@@ -12,10 +13,11 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::link::Link;
-use super::sasl::{SaslCredentials, authenticate};
+use super::sasl::{Login, OAuthLogin, SaslCredentials, Tokens, authenticate};
 #[cfg(feature = "tls")]
 use super::tls::BrokerTls;
 use super::trouble::Trouble;
+use crate::kerberos::{Initiator, KeytabLogin};
 use crate::wire::Stream;
 
 /// A connection to a broker is established within this time.
@@ -54,7 +56,7 @@ pub struct ChannelSecurity {
     /// The same, without a client certificate.
     #[cfg(feature = "tls")]
     unnamed_tls: Option<BrokerTls>,
-    sasl: Option<SaslCredentials>,
+    sasl: Option<Login>,
 }
 
 impl ChannelSecurity {
@@ -77,8 +79,26 @@ impl ChannelSecurity {
     /// With a user, for listeners of the security protocols SASL_PLAINTEXT and SASL_SSL.
     #[must_use]
     pub fn with_sasl(mut self, credentials: SaslCredentials) -> Self {
-        self.sasl = Some(credentials);
+        self.sasl = Some(Login::Password(credentials));
         self
+    }
+
+    /// As [`Self::with_sasl`], with Kerberos. `service` is the first part of the brokers' principals.
+    ///
+    /// # Errors
+    /// The keytab or `krb5.conf` can't be used, or Kerberos is not compiled in (feature `kerberos`).
+    pub fn with_kerberos(mut self, login: &KeytabLogin, service: &str) -> std::result::Result<Self, String> {
+        self.sasl = Some(Login::Kerberos(Initiator::new(login, service).map(Arc::new)?));
+        Ok(self)
+    }
+
+    /// As [`Self::with_sasl`], with OAuth tokens.
+    ///
+    /// # Errors
+    /// The provider's address or its authorities can't be used.
+    pub fn with_oauth(mut self, login: OAuthLogin) -> std::result::Result<Self, String> {
+        self.sasl = Some(Login::OAuth(Arc::new(Tokens::new(login)?)));
+        Ok(self)
     }
 
     /// The credentials that `endpoint` requires.
@@ -143,7 +163,7 @@ pub(super) struct ConnectionSecurity<'a> {
     endpoint: &'a Endpoint,
     #[cfg(feature = "tls")]
     tls: Option<&'a BrokerTls>,
-    sasl: Option<&'a SaslCredentials>,
+    sasl: Option<&'a Login>,
 }
 
 impl ConnectionSecurity<'_> {
@@ -153,7 +173,7 @@ impl ConnectionSecurity<'_> {
         let securing = async {
             let mut link = Link::new(self.encrypted_over(tcp).await?);
             if let Some(credentials) = self.sasl {
-                authenticate(&mut link, credentials, own).await?;
+                authenticate(&mut link, credentials, &self.endpoint.host, own).await?;
             }
             Ok(link)
         };

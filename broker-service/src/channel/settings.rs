@@ -12,19 +12,24 @@
 //! need not authenticate to a controller |
 //! | `ssl.client.auth` at a listener without SASL, and the controllers ask for no certificates there | a client
 //! certificate can't be passed on, so the broker is refused |
-//! | GSSAPI or OAUTHBEARER between brokers | a controller can't determine the authenticated user |
+//! | a SASL mechanism between brokers that is not Kafka's own | a controller can't determine the authenticated user |
+//! | Kerberos at a listener, and the controllers have no keytab there, or other rules for names | brokers and clients
+//! are refused, or are taken for other users |
 //! | an authorizer with its own rules, or any authorizer if the controllers have none | a controller lets clients do
 //! what a broker would deny |
 //! | `zookeeper.set.acl`, but the controllers lack it | every client of ZooKeeper can change what the controllers
 //! create there |
 //! | `confluent.tier.enable` | messages of its topics are in an object store, where Apache Kafka can't read them |
 
+mod kerberos;
+
 use std::collections::BTreeMap;
 use std::fmt;
 
 use kafka_config::SecurityProtocol;
 
-use super::sasl::SaslMechanism;
+use super::sasl::{OAUTHBEARER, SaslMechanism};
+use crate::kerberos::GSSAPI;
 
 const PROTOCOL_VERSION: &str = "inter.broker.protocol.version";
 const CONTROL_PLANE: &str = "control.plane.listener.name";
@@ -33,6 +38,9 @@ const BETWEEN_BROKERS: &str = "inter.broker.listener.name";
 const PROTOCOL_BETWEEN_BROKERS: &str = "security.inter.broker.protocol";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 const MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
+const MECHANISMS: &str = "sasl.enabled.mechanisms";
+const KERBEROS_RULES: &str = "sasl.kerberos.principal.to.local.rules";
+const KERBEROS_SERVICE: &str = "sasl.kerberos.service.name";
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const PRINCIPAL_RULES: &str = "ssl.principal.mapping.rules";
 const PRINCIPAL_BUILDER: &str = "principal.builder.class";
@@ -44,13 +52,16 @@ const TIERED: &str = "confluent.tier.enable";
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 
 /// The settings that decide whether a broker can be taken over, and later restarted.
-const LOOKED_AT: [&str; 13] = [
+const LOOKED_AT: [&str; 16] = [
     PROTOCOL_VERSION,
     CONTROL_PLANE,
     BETWEEN_BROKERS,
     PROTOCOL_BETWEEN_BROKERS,
     PROTOCOL_MAP,
     MECHANISM,
+    MECHANISMS,
+    KERBEROS_RULES,
+    KERBEROS_SERVICE,
     CLIENT_AUTH,
     PRINCIPAL_RULES,
     PRINCIPAL_BUILDER,
@@ -71,7 +82,8 @@ pub struct BrokerSettings(BTreeMap<String, String>);
 impl BrokerSettings {
     /// Picks the relevant ones from all settings of a broker. The others, passwords among them, are not kept.
     pub fn of<'a>(all: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        let of_listener = [CLIENT_AUTH, PRINCIPAL_RULES].map(|setting| format!(".{setting}"));
+        let of_listener = [CLIENT_AUTH, PRINCIPAL_RULES, MECHANISMS, KERBEROS_RULES, KERBEROS_SERVICE]
+            .map(|setting| format!(".{setting}"));
         let matters = |key: &str| {
             LOOKED_AT.contains(&key)
                 || (key.starts_with("listener.name.") && of_listener.iter().any(|setting| key.ends_with(setting)))
@@ -134,6 +146,8 @@ pub struct ControllerSettings {
     /// The protocols of the controllers' listeners that stand in for the brokers', by name in upper case: that one, and
     /// those for clients. Empty if there are none.
     pub listeners: BTreeMap<String, SecurityProtocol>,
+    /// The listeners for which their file has a keytab, by name in upper case, each with the first part of its principal.
+    pub kerberos: BTreeMap<String, String>,
     /// Their configuration file.
     pub file: BrokerSettings,
     /// Whether `authorizer.class.name` is set, even if it is empty.
@@ -157,6 +171,8 @@ pub enum Unfit {
     CertificatesAlone,
     /// Brokers authenticate with a mechanism that controllers can't follow.
     LoginUnknown,
+    /// The controllers would not check Kerberos tickets as it does.
+    OtherKerberos,
     /// Its authorizer has its own rules.
     AuthorizerUnknown,
     /// It has an authorizer, but the controllers have none.
@@ -195,13 +211,14 @@ impl fmt::Display for Objection {
 type Rule = fn(&BrokerSettings, &ControllerSettings) -> Option<(String, String)>;
 
 /// A rule for each row.
-const TABLE: [(Unfit, Rule); 10] = [
+const TABLE: [(Unfit, Rule); 11] = [
     (Unfit::ProtocolTooOld, protocol_too_old),
     (Unfit::ControlPlaneListener, control_plane_listener),
     (Unfit::OtherListener, other_listener),
     (Unfit::OtherProtocol, other_protocol),
     (Unfit::CertificatesAlone, certificates_alone),
     (Unfit::LoginUnknown, login_unknown),
+    (Unfit::OtherKerberos, kerberos::differs),
     (Unfit::AuthorizerUnknown, authorizer_unknown),
     (Unfit::AuthorizerMissing, authorizer_missing),
     (Unfit::ZnodesOpen, znodes_open),
@@ -310,15 +327,19 @@ fn certificates_alone(broker: &BrokerSettings, controllers: &ControllerSettings)
 
 fn login_unknown(broker: &BrokerSettings, _: &ControllerSettings) -> Option<(String, String)> {
     broker.protocol_of(&broker.inter_broker_listener()).filter(|protocol| protocol.sasl)?;
+    let builder = broker.get(PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER);
     // GSSAPI is Kafka's default.
-    let mechanism = broker.get(MECHANISM).unwrap_or("GSSAPI");
-    mechanism.parse::<SaslMechanism>().is_err().then(|| {
-        let cause = format!(
-            "brokers authenticate to each other with {mechanism} ({MECHANISM}), which a controller can't follow"
-        );
-        let remedy = "use migration mode with an additional listener: see docs/kerberos.md".to_owned();
-        (cause, remedy)
-    })
+    let cause = match broker.get(MECHANISM).unwrap_or(GSSAPI) {
+        OAUTHBEARER => format!(
+            "{PRINCIPAL_BUILDER} is {}, so a controller can't name the users of tokens in the same way",
+            builder?
+        ),
+        known if known == GSSAPI || known.parse::<SaslMechanism>().is_ok() => return None,
+        other => {
+            format!("brokers authenticate to each other with {other} ({MECHANISM}), which a controller can't follow")
+        }
+    };
+    Some((cause, "use migration mode: see docs/migration-mode.md".to_owned()))
 }
 
 fn authorizer_unknown(broker: &BrokerSettings, _: &ControllerSettings) -> Option<(String, String)> {
@@ -410,8 +431,15 @@ mod tests {
             ("PLAINTEXT", &[], &sasl, &[(Unfit::OtherProtocol, "IN:PLAINTEXT")]),
             ("SASL_PLAINTEXT", &[(MECHANISM, "PLAIN")], &sasl, &[]),
             ("SASL_PLAINTEXT", &[(MECHANISM, "SCRAM-SHA-512")], &sasl, &[]),
-            ("SASL_PLAINTEXT", &[(MECHANISM, "OAUTHBEARER")], &sasl, &[(Unfit::LoginUnknown, "OAUTHBEARER")]),
-            ("SASL_PLAINTEXT", &[], &sasl, &[(Unfit::LoginUnknown, "GSSAPI")]),
+            ("SASL_PLAINTEXT", &[(MECHANISM, "OAUTHBEARER")], &sasl, &[]),
+            (
+                "SASL_PLAINTEXT",
+                &[(MECHANISM, "OAUTHBEARER"), (PRINCIPAL_BUILDER, "a.Own")],
+                &sasl,
+                &[(Unfit::LoginUnknown, "a.Own")],
+            ),
+            ("SASL_PLAINTEXT", &[(MECHANISM, "OWN")], &sasl, &[(Unfit::LoginUnknown, "OWN")]),
+            ("SASL_PLAINTEXT", &[], &sasl, &[(Unfit::OtherKerberos, "keytab")]),
             ("PLAINTEXT", &[(MECHANISM, "GSSAPI")], &plain, &[]),
             ("SSL", &[], &tls, &[]),
             ("SSL", &[(CLIENT_AUTH, "required")], &tls, &[(Unfit::CertificatesAlone, "--broker-listener-ca")]),
@@ -474,6 +502,8 @@ mod tests {
             (BETWEEN_BROKERS, "other"),
             (PROTOCOL_MAP, "OTHER:SASL_SSL,IN:SASL_SSL,OUT:SSL"),
             (CLIENT_AUTH, "required"),
+            (MECHANISM, "OWN"),
+            (MECHANISMS, "OWN,GSSAPI"),
             (AUTHORIZER, "a.Own"),
             (SET_ACL, "true"),
             (TIERED, "true"),

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 /// Why a request did not reach a broker. The text is complete.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Trouble {
+pub(crate) enum Trouble {
     /// It may resolve itself at any moment.
     #[error("{0}")]
     Passing(String),
@@ -21,7 +21,7 @@ pub(super) enum Trouble {
 
 impl Trouble {
     /// Adds some context in front.
-    pub(super) fn during(self, what: &str) -> Self {
+    pub(crate) fn during(self, what: &str) -> Self {
         match self {
             Self::Passing(reason) => Self::Passing(format!("{what}: {reason}")),
             Self::Refused(reason) => Self::Refused(format!("{what}: {reason}")),

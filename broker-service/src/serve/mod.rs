@@ -103,7 +103,8 @@ pub struct AmongBrokers {
 pub struct ListenerAmongBrokers {
     /// Its address, both advertised and bound, with the security protocol of the brokers' listener.
     pub endpoint: Endpoint,
-    /// Its certificate, if the protocol uses TLS. Its users are ignored, because brokers authenticate clients.
+    /// Its certificate, if the protocol uses TLS, and its keytab, if clients use Kerberos. Its users are ignored, because
+    /// brokers check passwords.
     pub security: ListenerSecurity,
     /// Whether clients authenticate with mTLS. Then nothing can be relayed to a broker, which would have to see their
     /// certificates: the controller answers what is a controller's business, and closes the connection of any client

@@ -5,12 +5,18 @@ use std::path::{Path, PathBuf};
 
 use kafka_config::{ConfigError, Properties, SecurityProtocol, jaas};
 
+use super::kerberos::{self, KRB5_CONF, SERVICE_NAME};
+use super::oauth;
 use crate::Secret;
-use crate::channel::{BrokerFiles, ChannelSecurity, IdentityFiles, SaslCredentials, SaslMechanism};
+use crate::channel::{
+    BrokerFiles, ChannelSecurity, IdentityFiles, OAUTHBEARER, OAuthLogin, SaslCredentials, SaslMechanism,
+};
+use crate::kerberos::{GSSAPI, KeytabLogin};
 
 /// The supported settings that begin with `sasl.` or `ssl.`. Any other is refused, because it may be meant to improve
 /// security.
-const KNOWN: [&str; 9] = [
+const KNOWN: [&str; 10] = [
+    SERVICE_NAME,
     "sasl.jaas.config",
     "sasl.mechanism",
     "ssl.enabled.protocols",
@@ -28,7 +34,7 @@ const KNOWN: [&str; 9] = [
 /// A file can't be read or used, or TLS is not compiled in.
 pub fn channel_security(file: &Path) -> Result<ChannelSecurity, ConfigError> {
     let settings = Settings::of(&kafka_config::load(file)?);
-    let security = settings.and_then(|settings| settings.security().map_err(|error| error.to_string()));
+    let security = settings.and_then(Settings::security);
     security.map_err(|reason| ConfigError::new(format!("{}: {reason}", file.display())))
 }
 
@@ -56,26 +62,38 @@ pub fn among_controllers(file: &Properties) -> Result<(SecurityProtocol, Channel
     if protocol.sasl {
         let mechanism = file.get("sasl.mechanism.controller.protocol").unwrap_or_default();
         client.set("sasl.mechanism", mechanism);
+        for key in [KRB5_CONF, SERVICE_NAME] {
+            client.set(key, said(key).unwrap_or_default());
+        }
         client.set(
             "sasl.jaas.config",
             said(&format!("{}.sasl.jaas.config", mechanism.to_lowercase())).unwrap_or_default(),
         );
     }
-    let security = Settings::of(&client)?.security().map_err(|error| error.to_string())?;
+    let security = Settings::of(&client)?.security()?;
     Ok((protocol, security))
 }
 
 /// The settings in the file.
 #[derive(Debug, PartialEq, Eq)]
 struct Settings {
-    sasl: Option<SaslCredentials>,
+    sasl: Option<Login>,
     tls: Option<BrokerFiles>,
+}
+
+/// The settings for SASL.
+#[derive(Debug, PartialEq, Eq)]
+enum Login {
+    Password(SaslCredentials),
+    Kerberos { login: KeytabLogin, service: String },
+    OAuth(OAuthLogin),
 }
 
 impl Settings {
     fn of(properties: &Properties) -> Result<Self, String> {
+        let is_oauth = properties.get("sasl.mechanism").map(str::trim) == Some(OAUTHBEARER);
         for key in properties.keys().filter(|key| key.starts_with("sasl.") || key.starts_with("ssl.")) {
-            if !KNOWN.contains(&key) {
+            if !(KNOWN.contains(&key) || is_oauth && oauth::KNOWN.contains(&key)) {
                 return Err(format!("{key} {}", objection(key)));
             }
         }
@@ -84,13 +102,15 @@ impl Settings {
     }
 
     /// Reads the files that the settings name.
-    fn security(self) -> metadata_core::error::Result<ChannelSecurity> {
+    fn security(self) -> Result<ChannelSecurity, String> {
         let security = match self.tls {
-            Some(files) => ChannelSecurity::default().with_tls(&files)?,
+            Some(files) => ChannelSecurity::default().with_tls(&files).map_err(|error| error.to_string())?,
             None => ChannelSecurity::default(),
         };
         Ok(match self.sasl {
-            Some(credentials) => security.with_sasl(credentials),
+            Some(Login::Password(credentials)) => security.with_sasl(credentials),
+            Some(Login::Kerberos { login, service }) => security.with_kerberos(&login, &service)?,
+            Some(Login::OAuth(login)) => security.with_oauth(login)?,
             None => security,
         })
     }
@@ -136,24 +156,42 @@ impl<'a> Keys<'a> {
     }
 }
 
-fn sasl(keys: &Keys<'_>) -> Result<Option<SaslCredentials>, String> {
+fn sasl(keys: &Keys<'_>) -> Result<Option<Login>, String> {
     let mechanism = keys.text("sasl.mechanism")?;
     let Some(config) = keys.text("sasl.jaas.config")? else {
         return match mechanism {
-            Some(_) => Err("sasl.jaas.config is missing: it must contain the user and the password".to_owned()),
+            Some(_) => {
+                Err("sasl.jaas.config is missing: it must contain the login module with the credentials".to_owned())
+            }
             None => Ok(None),
         };
     };
-    // Kafka's default, GSSAPI, is not supported.
-    let mechanism = mechanism.ok_or_else(|| {
-        let known = SaslMechanism::ALL.map(SaslMechanism::name).join(", ");
-        format!("sasl.mechanism is missing: set it to one of {known}")
-    })?;
-    let mechanism: SaslMechanism = mechanism.parse().map_err(|reason| {
-        format!("sasl.mechanism: {reason}. If the brokers support none of them, see docs/kerberos.md")
-    })?;
-    let of_config = |reason: String| format!("sasl.jaas.config: {reason}");
     let module = jaas::parse(config).map_err(of_config)?;
+    let known = format!("{}, {GSSAPI}, {OAUTHBEARER}", SaslMechanism::ALL.map(SaslMechanism::name).join(", "));
+    // GSSAPI is Kafka's default.
+    Ok(Some(match mechanism.or((module.class == jaas::KERBEROS_MODULE).then_some(GSSAPI)) {
+        None => return Err(format!("sasl.mechanism is missing: set it to one of {known}")),
+        Some(GSSAPI) => {
+            let login = kerberos::login(&module, keys.0).map_err(of_config)?;
+            let service = keys.text(SERVICE_NAME)?.or(module.options.get("serviceName").map(String::as_str));
+            let service = service.ok_or_else(|| {
+                format!("{SERVICE_NAME} is missing: set it to the first part of the brokers' principals")
+            })?;
+            Login::Kerberos { login, service: service.to_owned() }
+        }
+        Some(OAUTHBEARER) => Login::OAuth(oauth::login(&module, keys.0)?),
+        Some(other) => {
+            let unknown = |_| format!("sasl.mechanism is {other:?}: use one of {known}, or see docs/migration-mode.md");
+            Login::Password(password(other.parse().map_err(unknown)?, &module)?)
+        }
+    }))
+}
+
+fn of_config(reason: String) -> String {
+    format!("sasl.jaas.config: {reason}")
+}
+
+fn password(mechanism: SaslMechanism, module: &jaas::LoginModule) -> Result<SaslCredentials, String> {
     let wanted = match mechanism {
         SaslMechanism::Plain => jaas::PLAIN_MODULE,
         SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => {
@@ -170,7 +208,7 @@ fn sasl(keys: &Keys<'_>) -> Result<Option<SaslCredentials>, String> {
         let given = module.options.get(name).filter(|value| !value.is_empty());
         given.cloned().ok_or_else(|| of_config(format!("{name} is missing")))
     };
-    Ok(Some(SaslCredentials { mechanism, user: option("username")?, password: Secret::new(option("password")?) }))
+    Ok(SaslCredentials { mechanism, user: option("username")?, password: Secret::new(option("password")?) })
 }
 
 fn tls(keys: &Keys<'_>) -> Result<Option<BrokerFiles>, String> {
@@ -208,6 +246,8 @@ mod tests {
                          username=\"admin\" password=\"hunter2\";\n";
     const PLAIN: &str = "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
                          username=\"admin\" password=\"hunter2\";\n";
+    const KERBEROS: &str = "sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required keyTab=\"/k\" \
+                            principal=\"a@B\";\n";
 
     fn settings(text: &str) -> Result<Settings, String> {
         Settings::of(&Properties::parse(text).unwrap())
@@ -229,11 +269,16 @@ mod tests {
         let own = PathBuf::from("/own.pem");
         let identity = Some(IdentityFiles { certificate: own.clone(), key: own });
         let tls = BrokerFiles { authorities: "/ca.pem".into(), identity, verify_host: false };
-        assert_eq!(read, Settings { sasl: Some(sasl), tls: Some(tls) });
+        assert_eq!(read, Settings { sasl: Some(Login::Password(sasl)), tls: Some(tls) });
         assert!(!format!("{read:?}").contains("hunter2"));
 
         let plain = settings(&format!("sasl.mechanism=PLAIN\n{PLAIN}")).unwrap();
-        assert_eq!((plain.sasl.unwrap().mechanism, plain.tls), (SaslMechanism::Plain, None));
+        assert!(
+            matches!(plain, Settings { sasl: Some(Login::Password(it)), tls: None } if it.mechanism == SaslMechanism::Plain)
+        );
+        let kerberos = settings(&format!("{KERBEROS}{SERVICE_NAME}=kafka")).unwrap();
+        let login = KeytabLogin { principal: "a@B".into(), keytab: "/k".into(), krb5_conf: None };
+        assert_eq!(kerberos.sasl, Some(Login::Kerberos { login, service: "kafka".into() }));
         let tls = settings("ssl.truststore.type=PEM\nssl.truststore.location=/ca.pem").unwrap();
         assert!(tls.sasl.is_none() && tls.tls.unwrap().verify_host);
         assert_eq!(settings("security.protocol=PLAINTEXT"), Ok(Settings { sasl: None, tls: None }));
@@ -248,7 +293,10 @@ mod tests {
         for (text, parts) in [
             (SCRAM, &["sasl.mechanism is missing", "SCRAM-SHA-256"][..]),
             ("sasl.mechanism=PLAIN", &["sasl.jaas.config is missing"]),
-            (&format!("sasl.mechanism=GSSAPI\n{PLAIN}"), &["sasl.mechanism", "GSSAPI", "PLAIN", "kerberos.md"]),
+            (&format!("sasl.mechanism=GSSAPI\n{PLAIN}"), &["sasl.jaas.config", "Krb5LoginModule"]),
+            (&format!("sasl.mechanism=AWS_MSK_IAM\n{PLAIN}"), &["AWS_MSK_IAM", "GSSAPI", "migration-mode.md"]),
+            (KERBEROS, &["sasl.kerberos.service.name is missing"]),
+            (&KERBEROS.replace("keyTab", "ticketCache"), &["keyTab is missing", "no ticket cache"]),
             (&format!("sasl.mechanism=PLAIN\n{SCRAM}"), &["sasl.jaas.config", "PlainLoginModule"]),
             (&format!("sasl.mechanism=SCRAM-SHA-256\n{PLAIN}"), &["sasl.jaas.config", "ScramLoginModule"]),
             (other, &["needs the login module"]),

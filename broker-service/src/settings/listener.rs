@@ -3,7 +3,9 @@
 use kafka_config::jaas::{self, USER};
 use kafka_config::{Properties, SecurityProtocol};
 
+use super::kerberos;
 use crate::Secret;
+use crate::kerberos::{GSSAPI, KerberosService};
 use crate::wire::{PLAIN, PlainUsers};
 
 /// The entry of `listener.security.protocol.map` for this listener.
@@ -24,6 +26,8 @@ pub struct BrokersListener {
     pub by_certificate: bool,
     /// Whether clients may leave out the certificate.
     pub is_optional: bool,
+    /// How it accepts Kerberos tickets, if it does.
+    pub kerberos: Option<KerberosService>,
 }
 
 /// Kafka's rules for the names in certificates, if the file has any for this listener.
@@ -41,7 +45,8 @@ impl BrokersListener {
         let auth = properties.at_listener(listener, "ssl.client.auth").unwrap_or("none").trim();
         let ssl = SecurityProtocol { tls: true, sasl: false };
         let by_certificate = protocol == Some(ssl) && !auth.eq_ignore_ascii_case("none");
-        Ok(Self { protocol, by_certificate, is_optional: auth.eq_ignore_ascii_case("requested") })
+        let kerberos = kerberos::service(properties, listener)?.filter(|_| protocol.is_some_and(|it| it.sasl));
+        Ok(Self { protocol, by_certificate, kerberos, is_optional: auth.eq_ignore_ascii_case("requested") })
     }
 }
 
@@ -50,10 +55,12 @@ impl BrokersListener {
 pub struct ListenerSettings {
     /// Its entry in `listener.security.protocol.map`.
     pub protocol: Option<SecurityProtocol>,
-    /// The users that may authenticate; `None` if no authentication is needed.
+    /// The users that may authenticate with PLAIN, if that is its mechanism.
     pub users: Option<PlainUsers>,
     /// The user as which controllers authenticate to each other, if it is set.
     pub login: Option<String>,
+    /// How it accepts tickets, if its mechanism is GSSAPI.
+    pub kerberos: Option<KerberosService>,
 }
 
 impl ListenerSettings {
@@ -66,8 +73,17 @@ impl ListenerSettings {
         if !protocol.is_some_and(|protocol| protocol.sasl) {
             return Ok(Self { protocol, ..Self::default() });
         }
+        let is_plain = properties.get("sasl.mechanism.controller.protocol").map(str::trim) == Some(PLAIN);
+        if !is_plain && let Some(service) = kerberos::service(properties, listener)? {
+            return Ok(Self { protocol, kerberos: Some(service), ..Self::default() });
+        }
         let (users, login) = users(properties, listener)?;
-        Ok(Self { protocol, users: Some(users), login })
+        Ok(Self { protocol, users: Some(users), login, kerberos: None })
+    }
+
+    /// The one SASL mechanism of the listener; `None` without SASL.
+    pub fn mechanism(&self) -> Option<&'static str> {
+        self.kerberos.as_ref().map(|_| GSSAPI).or(self.users.as_ref().map(|_| PLAIN))
     }
 }
 
@@ -79,8 +95,9 @@ fn users(properties: &Properties, listener: &str) -> Result<(PlainUsers, Option<
     if !enabled.is_some_and(|(_, names)| names.split(',').any(|name| name.trim() == PLAIN)) {
         let [own, _] = &mechanisms;
         return Err(format!(
-            "{own} has no {PLAIN}: controllers can't use another mechanism, because SCRAM credentials are in the \
-             metadata, which can't be read before there is a leader"
+            "{own} has no {PLAIN}, and there is no {} for Kerberos: set one of them. These controllers can't use \
+             another mechanism at their own listener, because SCRAM and OAUTHBEARER would need a running cluster",
+            kerberos::module_key(listener)
         ));
     }
     let key = format!("{prefix}.plain.sasl.jaas.config");

@@ -7,9 +7,12 @@
 //! - [`channel_security`]: the credentials for connections to brokers, from a client's settings.
 
 mod client;
+mod kerberos;
 mod listener;
+mod oauth;
 mod serving;
 
 pub use self::client::{among_controllers, channel_security};
+pub use self::kerberos::kerberos_listeners;
 pub use self::listener::{BrokersListener, ListenerSettings, principal_rules};
 pub use self::serving::{ServingSettings, ignored};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::BytesMut;
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::Request as _;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
@@ -13,7 +14,7 @@ use tokio::time::timeout;
 
 use super::api::{Heading, NoRequest, Request, Response, advertised, asked_by};
 use super::frame::{framed, next_frame};
-use super::login::{PlainUsers, log_in};
+use super::login::{OwnLogin, log_in};
 use super::places::Place;
 use crate::error::KafkaError;
 use crate::principal::Principal;
@@ -68,6 +69,14 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
     /// # Errors
     /// The request can't be answered, or none arrived in time.
     pub(super) async fn next(&mut self) -> Result<Option<PendingRequest<'a>>, String> {
+        self.next_after(|_| None).await
+    }
+
+    /// As [`Self::next`], but frames for which `at_once` has a response are answered with it, and skipped.
+    pub(super) async fn next_after(
+        &mut self,
+        at_once: fn(&[u8]) -> Option<BytesMut>,
+    ) -> Result<Option<PendingRequest<'a>>, String> {
         loop {
             let frame = match next_frame(&mut self.stream, self.idle_max).await {
                 Ok(Some(frame)) => frame,
@@ -76,6 +85,10 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
             };
             let asker = asked_by(&frame);
             self.place.heard(asker);
+            if let Some(answer) = at_once(&frame) {
+                self.hand(&answer).await?;
+                continue;
+            }
             let room = self.place.room_for(frame.len(), asker).await;
             match Request::read(frame) {
                 Ok((heading, request)) => return Ok(Some(PendingRequest { heading, request, room })),
@@ -122,16 +135,16 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
     }
 }
 
-/// Authenticates the client if there are `users`, and answers requests until the connection ends or breaks a rule.
+/// Authenticates the client if there is a `login`, and answers requests until the connection ends or breaks a rule.
 /// Returns the reason, if it did not end normally.
 pub(super) async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
     mut exchange: Exchange<'_, S>,
     mut caller: Caller,
-    users: Option<&PlainUsers>,
+    login: Option<&OwnLogin>,
     service: &Arc<dyn Service>,
 ) -> Result<(), String> {
-    if let Some(users) = users {
-        match log_in(&mut exchange, users, &caller, service).await? {
+    if let Some(login) = login {
+        match log_in(&mut exchange, login, &caller, service).await? {
             Some(principal) => caller.principal = principal,
             None => return Ok(()),
         }

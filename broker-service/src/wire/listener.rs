@@ -10,6 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use super::connection::{Caller, Exchange, Service, converse};
+use super::login::OwnLogin;
 use super::places::{Place, Places};
 use super::relay::{Neighbours, answer_alone, relay};
 use super::security::ListenerSecurity;
@@ -65,7 +66,7 @@ pub async fn listen(
 /// As [`listen`], but acts as one of the brokers: requests that are not for a controller are relayed to one of the
 /// `neighbours`. With [`ClientLogin::Sasl`] a neighbour checks the clients' credentials. With
 /// [`ClientLogin::Certificate`] it could not see them, so requests that are not for a controller end the connection.
-/// Only TLS is used from `security`.
+/// The same holds for a client that authenticates with Kerberos. Only TLS and Kerberos are used from `security`.
 ///
 /// # Errors
 /// As [`listen`].
@@ -99,7 +100,7 @@ struct AmongNeighbours {
 pub enum ClientLogin {
     /// They don't.
     None,
-    /// With SASL, which a broker checks.
+    /// With SASL, which a broker checks, unless it is Kerberos.
     Sasl,
     /// With certificates, which this controller checks.
     Certificate,
@@ -115,12 +116,16 @@ impl Manner {
     ) -> Result<(), String> {
         match &self.among {
             Some(AmongNeighbours { login: ClientLogin::Certificate, neighbours }) => {
-                answer_alone(exchange, caller, &**service, &**neighbours).await
+                answer_alone(exchange, caller, None, &**service, &**neighbours).await
             }
             Some(AmongNeighbours { login, neighbours }) => {
-                relay(exchange, caller, *login == ClientLogin::Sasl, &**service, &**neighbours).await
+                let kerberos = match &self.security.login {
+                    Some(OwnLogin::Kerberos(acceptor)) => Some(&**acceptor),
+                    _ => None,
+                };
+                relay(exchange, caller, *login == ClientLogin::Sasl, kerberos, &**service, &**neighbours).await
             }
-            None => converse(exchange, caller, self.security.users.as_ref(), service).await,
+            None => converse(exchange, caller, self.security.login.as_ref(), service).await,
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Authentication at a listener: SASL with the mechanism PLAIN.
+//! Authentication at the controllers' own listener: SASL with the mechanism PLAIN or GSSAPI.
 //!
-//! No other mechanism of Kafka's works for controllers: SCRAM credentials are in the metadata log, which can't be read
-//! before there is a leader, but brokers and controllers must authenticate to each other to elect one.
+//! SCRAM does not work for controllers: its credentials are in the metadata log, which can't be read before there is a
+//! leader, but brokers and controllers must authenticate to each other to elect one.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,6 +17,7 @@ use super::connection::{Caller, Exchange, Service};
 use crate::Secret;
 use crate::convert::text;
 use crate::error::KafkaError;
+use crate::kerberos::{Acceptor, GSSAPI};
 use crate::principal::Principal;
 use crate::scram_hash::Hash;
 
@@ -24,10 +25,17 @@ use crate::scram_hash::Hash;
 pub const PLAIN: &str = "PLAIN";
 
 /// A client authenticates within this time.
-const LOGIN_WITHIN: Duration = Duration::from_secs(10);
+pub(super) const LOGIN_WITHIN: Duration = Duration::from_secs(10);
 
 /// The pause before a refusal is sent, which slows down guessing (`connection.failed.authentication.delay.ms`).
-const REFUSED_AFTER: Duration = Duration::from_millis(100);
+pub(super) const REFUSED_AFTER: Duration = Duration::from_millis(100);
+
+/// The logins that a listener checks itself.
+#[derive(Debug, Clone)]
+pub(super) enum OwnLogin {
+    Plain(PlainUsers),
+    Kerberos(Arc<Acceptor>),
+}
 
 /// The users of a listener with their passwords: the options `user_NAME` of Kafka's `PlainLoginModule`.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -81,7 +89,7 @@ fn is_same(known: &str, given: &str) -> bool {
 /// The credentials are wrong, another request came first, or it took too long.
 pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
     exchange: &mut Exchange<'_, S>,
-    users: &PlainUsers,
+    login: &OwnLogin,
     stranger: &Caller,
     service: &Arc<dyn Service>,
 ) -> Result<Option<Principal>, String> {
@@ -92,13 +100,19 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
             let answer = match &asked.request {
                 Request::ApiVersions(_) => service.answer(stranger, asked.request, heading.version).await,
                 Request::SaslHandshake(wanted) if !agreed => {
-                    agreed = *wanted.mechanism == *PLAIN;
+                    let mechanism = if matches!(login, OwnLogin::Plain(_)) { PLAIN } else { GSSAPI };
+                    agreed = *wanted.mechanism == *mechanism;
+                    if agreed && let OwnLogin::Kerberos(acceptor) = login {
+                        return super::gssapi::log_in(exchange, &heading, acceptor).await.map(Some);
+                    }
                     let code = if agreed { 0 } else { KafkaError::UnsupportedSaslMechanism.code() };
                     Response::SaslHandshake(
-                        SaslHandshakeResponse::default().with_error_code(code).with_mechanisms(vec![text(PLAIN)]),
+                        SaslHandshakeResponse::default().with_error_code(code).with_mechanisms(vec![text(mechanism)]),
                     )
                 }
-                Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes, .. }) if agreed => {
+                Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes, .. })
+                    if agreed && let OwnLogin::Plain(users) = login =>
+                {
                     let who = users.who(auth_bytes);
                     if who.is_err() {
                         tokio::time::sleep(REFUSED_AFTER).await;
@@ -118,7 +132,7 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
     timeout(LOGIN_WITHIN, talking).await.unwrap_or_else(late)
 }
 
-fn verdict(who: Result<&str, &str>) -> SaslAuthenticateResponse {
+pub(super) fn verdict<T>(who: Result<T, &str>) -> SaslAuthenticateResponse {
     match who {
         Ok(_) => SaslAuthenticateResponse::default().with_error_message(None),
         Err(why) => SaslAuthenticateResponse::default()

@@ -5,6 +5,7 @@ mod api;
 mod connection;
 mod envelope;
 mod frame;
+mod gssapi;
 mod guard;
 mod listener;
 mod login;

@@ -3,7 +3,9 @@
 
 use std::fmt;
 
-use regex_lite::{Captures, Regex};
+use regex_lite::Regex;
+
+use crate::java_regex::replaced;
 
 /// One rule.
 #[derive(Debug, Clone)]
@@ -61,7 +63,7 @@ impl PrincipalRules {
         match self.0.iter().find(applies)? {
             Rule::Default => Some(subject.to_owned()),
             Rule::Replace { part, replacement, case, .. } => {
-                let name = replaced(subject, part, replacement)?;
+                let name = replaced(subject, part, replacement, true)?;
                 Some(match case {
                     Some('L') => name.to_lowercase(),
                     Some(_) => name.to_uppercase(),
@@ -70,56 +72,6 @@ impl PrincipalRules {
             }
         }
     }
-}
-
-/// Java's `replaceAll`, which also replaces an empty match right after another one. `None` if Java would fail.
-fn replaced(text: &str, pattern: &Regex, replacement: &str) -> Option<String> {
-    let (mut name, mut copied, mut from) = (String::new(), 0, 0);
-    while from <= text.len()
-        && let Some(captures) = pattern.captures_at(text, from)
-    {
-        let found = captures.get(0)?;
-        name.push_str(&text[copied..found.start()]);
-        expand(&mut name, replacement, &captures)?;
-        copied = found.end();
-        let next = text[found.end()..].chars().next().map_or(1, char::len_utf8);
-        from = if found.is_empty() { found.end() + next } else { found.end() };
-    }
-    name.push_str(&text[copied..]);
-    Some(name)
-}
-
-/// Adds a replacement: `$1` stands for a group, and a backslash for the character after it. Kafka takes a group that the
-/// pattern does not have for text, unless it has none at all.
-fn expand(name: &mut String, replacement: &str, captures: &Captures<'_>) -> Option<()> {
-    let groups = captures.len() - 1;
-    let mut rest = replacement.chars().peekable();
-    while let Some(char) = rest.next() {
-        match char {
-            '\\' => name.push(rest.next()?),
-            '$' => {
-                let digit = |char: &char| char.to_digit(10).and_then(|digit| usize::try_from(digit).ok());
-                let mut group = rest.peek().and_then(digit)?;
-                if group > groups {
-                    if groups == 0 {
-                        return None;
-                    }
-                    name.push('$');
-                    continue;
-                }
-                rest.next();
-                while let Some(longer) = rest.peek().and_then(digit).map(|digit| group * 10 + digit) {
-                    if longer > groups {
-                        break;
-                    }
-                    (group, _) = (longer, rest.next());
-                }
-                name.push_str(captures.get(group).map_or("", |it| it.as_str()));
-            }
-            char => name.push(char),
-        }
-    }
-    Some(())
 }
 
 /// The first rule of a text, and what follows it.

@@ -3,19 +3,24 @@
 //! Brokers without migration settings, and all of their clients, treat a controller as one of the brokers, and send it
 //! any request that brokers get. Requests for a controller are answered here. All others are relayed to a broker, byte
 //! for byte, and so are its responses. This includes authentication, so a broker checks the credentials, and knows the
-//! client.
+//! client. Only certificates and Kerberos tickets, which are made out for this host, are checked here (`alone.rs`).
+
+mod alone;
+mod login;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use kafka_protocol::messages::{ApiVersionsResponse, ProduceRequest, SaslAuthenticateResponse};
-use kafka_protocol::protocol::{Decodable as _, Request as _};
+use kafka_protocol::messages::{ApiVersionsResponse, ProduceRequest};
+use kafka_protocol::protocol::Request as _;
 use metadata_core::id::NodeId;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use super::api::{Asker, Heading, Request, Response, advertised, asked_by, read_api_versions};
-use super::connection::{Caller, Exchange, PendingRequest, Service, Stream};
+pub(super) use self::alone::answer_alone;
+use self::login::Login;
+use super::api::{Asker, Request, Response, advertised, asked_by, read_api_versions};
+use super::connection::{Caller, Exchange, Service, Stream};
 use super::frame::next_frame;
-use crate::principal::Principal;
+use crate::kerberos::{Acceptor, GSSAPI};
 
 /// Larger responses are not examined: those to SaslAuthenticate and ApiVersions have a few hundred bytes.
 const LOOKED_AT_MAX: usize = 1 << 20;
@@ -107,84 +112,37 @@ impl Neighbour {
     }
 }
 
-/// The progress of an authentication that a broker checks.
-#[derive(Debug, Default, PartialEq, Eq)]
-enum Login {
-    #[default]
-    NotYet,
-    /// The mechanism was agreed on.
-    Agreed(String),
-    /// This user is authenticated after this many more responses without an error.
-    Trying(String, u8),
-    As(Principal),
-    /// Only the broker knows the user, because of the mechanism or a token.
-    AsSomebody,
-}
-
-impl Login {
-    fn asked(&mut self, request: &Request) {
-        match request {
-            Request::SaslHandshake(it) => *self = Self::Agreed(it.mechanism.to_string()),
-            Request::SaslAuthenticate(it) => {
-                if let Self::Agreed(mechanism) = self {
-                    *self = match user_of(mechanism, &it.auth_bytes) {
-                        Some((user, answers)) => Self::Trying(user, answers),
-                        None => Self::AsSomebody,
-                    };
-                }
-            }
-            _ => {}
-        }
-    }
-
-    fn answered(&mut self, without_error: bool) {
-        *self = match std::mem::take(self) {
-            Self::Trying(..) if !without_error => Self::NotYet,
-            Self::Trying(user, 0 | 1) => Self::As(Principal::user(user)),
-            Self::Trying(user, more) => Self::Trying(user, more - 1),
-            other => other,
-        };
-    }
-}
-
-/// The user in the first message of an authentication, and the number of responses until it is complete.
-fn user_of(mechanism: &str, message: &[u8]) -> Option<(String, u8)> {
-    let message = str::from_utf8(message).ok()?;
-    if mechanism == super::PLAIN {
-        return message.split('\0').nth(1).map(|user| (user.to_owned(), 1));
-    }
-    // RFC 5802: n,,n=user,r=nonce, and extensions. Kafka's extension marks the user as a delegation token.
-    let mut fields = mechanism.starts_with("SCRAM-").then(|| message.split(',').skip(2))?;
-    let user = fields.next()?.strip_prefix("n=")?.replace("=2C", ",").replace("=3D", "=");
-    (!fields.any(|field| field == "tokenauth=true")).then_some((user, 2))
-}
-
 /// Answers or relays requests until the connection ends or breaks a rule. Returns the reason, if it did not end
-/// normally. With `sasl`, a client is anonymous until a broker has authenticated it.
+/// normally. With `sasl`, a client is anonymous until a broker, or `kerberos`, has authenticated it.
 pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     mut exchange: Exchange<'_, S>,
     mut caller: Caller,
     sasl: bool,
+    kerberos: Option<&Acceptor>,
     service: &dyn Service,
     neighbours: &dyn Neighbours,
 ) -> Result<(), String> {
     let mut beyond: Option<Neighbour> = None;
     let mut login = Login::default();
+    let mut versions = None;
     loop {
         let frame = next_frame(&mut exchange.stream, exchange.idle_max).await.map_err(|error| error.to_string())?;
         let Some(frame) = frame else { return Ok(()) };
         let asker = asked_by(&frame);
         exchange.place.heard(asker);
-        let _room = exchange.place.room_for(frame.len(), asker).await;
-        if let Login::As(principal) = &login {
+        let room = exchange.place.room_for(frame.len(), asker).await;
+        if let Login::As(principal, _) = &login {
             caller.principal = principal.clone();
         }
-        let known = !sasl || matches!(login, Login::As(_));
+        let known = !sasl || matches!(login, Login::As(..));
         if business(&frame, known) == Business::Controller {
             let (heading, request) = Request::read(frame).map_err(|error| error.to_string())?;
             if !known {
-                let why = "a client that sends this to a controller must authenticate with PLAIN or SCRAM";
+                let why = "a client that sends this to a controller must authenticate as a user that it can identify";
                 return Err(format!("{} is not answered: {why}", request.name()));
+            }
+            if login.has_expired() {
+                return Err("its session has expired, and it has not authenticated again".to_owned());
             }
             caller.client_id.clone_from(&heading.client_id);
             let answer = service.answer(&caller, request, heading.version).await;
@@ -199,12 +157,19 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             return Ok(());
         }
         let asked = Request::read(frame.clone()).ok().filter(|_| asker == Some(Asker::Anybody));
+        if let (Some(acceptor), Some((heading, Request::SaslHandshake(wanted)))) = (kerberos, &asked)
+            && *wanted.mechanism == *GSSAPI
+        {
+            drop((beyond, room));
+            caller.principal = super::gssapi::log_in(&mut exchange, heading, acceptor).await?;
+            return answer_alone(exchange, caller, versions, service, neighbours).await;
+        }
         let connected = match beyond.take() {
             Some(connected) => connected,
             None => match (neighbours.connect().await, &asked) {
                 (Ok(connected), _) => connected,
                 // The last live broker may be asking while it shuts down.
-                (Err(_), Some((heading, Request::ApiVersions(_)))) if !sasl => {
+                (Err(_), Some((heading, Request::ApiVersions(_)))) if !sasl || kerberos.is_some() => {
                     let own = ApiVersionsResponse::default();
                     exchange.answer(heading, &Response::ApiVersions(with_ours(own))).await?;
                     continue;
@@ -221,55 +186,24 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             Some((heading, Request::ApiVersions(_))) => {
                 let answer = connected.answer().await?;
                 match read_api_versions(&answer, heading.version) {
-                    Some(theirs) => exchange.answer(&heading, &Response::ApiVersions(with_ours(theirs))).await?,
+                    Some(theirs) => {
+                        versions = Some(theirs.clone());
+                        exchange.answer(&heading, &Response::ApiVersions(with_ours(theirs))).await?;
+                    }
                     None => exchange.hand(&answer).await?,
                 }
             }
-            Some((Heading { version, .. }, request)) => {
-                login.asked(&request);
+            Some((heading, request)) => {
                 let answer = connected.answer().await?;
-                login.answered(has_let_in(&answer, version));
+                login = login.after(&request, heading.version, &answer, neighbours).await?;
                 exchange.hand(&answer).await?;
             }
-            None => connected.hand_answer(&mut exchange.stream).await?,
+            None => {
+                login.passed_unread(&frame);
+                connected.hand_answer(&mut exchange.stream).await?;
+            }
         }
     }
-}
-
-/// As [`relay`], for clients that authenticate with certificates. A broker could not see those, so nothing is relayed:
-/// any request that is not for a controller ends the connection, and the client asks a broker. In particular, no client
-/// can read the metadata log here. The supported requests are those of a broker all the same, because Kafka's clients
-/// give up for good if the first server that they reach does not have what they need.
-pub(super) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
-    mut exchange: Exchange<'_, S>,
-    mut caller: Caller,
-    service: &dyn Service,
-    neighbours: &dyn Neighbours,
-) -> Result<(), String> {
-    while let Some(pending) = exchange.next().await? {
-        let PendingRequest { heading, request, .. } = pending;
-        let answer = match request {
-            Request::ApiVersions(_) => {
-                // The last live broker may be asking while it shuts down.
-                let theirs = neighbours.api_versions().await.unwrap_or_default();
-                Response::ApiVersions(with_ours(theirs))
-            }
-            request if is_ours(request.key()) => {
-                caller.client_id.clone_from(&heading.client_id);
-                service.answer(&caller, request, heading.version).await
-            }
-            request => return Err(format!("{} is for a broker", request.name())),
-        };
-        exchange.answer(&heading, &answer).await?;
-    }
-    Ok(())
-}
-
-/// Whether a SaslAuthenticate response has no error.
-fn has_let_in(answer: &Bytes, version: i16) -> bool {
-    // A correlation id, followed by tags if the version is flexible.
-    let mut body = answer.slice(answer.len().min(if version >= 2 { 5 } else { 4 })..);
-    SaslAuthenticateResponse::decode(&mut body, version).is_ok_and(|answer| answer.error_code == 0)
 }
 
 /// Whether a request with this key is for a controller, if the client's identity is known.

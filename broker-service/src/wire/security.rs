@@ -1,12 +1,14 @@
 //! Security settings of a listener.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use metadata_core::error::Result;
 
-use super::login::PlainUsers;
+use super::login::{OwnLogin, PlainUsers};
 #[cfg(feature = "tls")]
 use super::tls::ListenerTls;
+use crate::kerberos::{Acceptor, KerberosService};
 use crate::principal::Principal;
 
 /// The files of a TLS listener, all in PEM format. They are read again when they change.
@@ -52,8 +54,8 @@ pub fn certificate_principal(files: &ListenerFiles) -> Result<Principal> {
 pub struct ListenerSecurity {
     #[cfg(feature = "tls")]
     pub(super) tls: Option<ListenerTls>,
-    /// The users that may authenticate; `None` if no authentication is needed.
-    pub(super) users: Option<PlainUsers>,
+    /// The SASL logins that the controller checks itself, if any.
+    pub(super) login: Option<OwnLogin>,
 }
 
 impl ListenerSecurity {
@@ -73,8 +75,17 @@ impl ListenerSecurity {
     /// determine the principal then.
     #[must_use]
     pub fn with_users(mut self, users: PlainUsers) -> Self {
-        self.users = Some(users);
+        self.login = Some(OwnLogin::Plain(users));
         self
+    }
+
+    /// As [`Self::with_users`], but clients authenticate with Kerberos.
+    ///
+    /// # Errors
+    /// The keytab, `krb5.conf` or a rule can't be used, or Kerberos is not compiled in (feature `kerberos`).
+    pub fn with_kerberos(mut self, service: &KerberosService) -> std::result::Result<Self, String> {
+        self.login = Some(OwnLogin::Kerberos(Acceptor::new(service).map(Arc::new)?));
+        Ok(self)
     }
 }
 

@@ -136,17 +136,20 @@ pub async fn afterwards(directory: &Path, security: &ChannelSecurity, within: Du
                 });
             }
             told if Instant::now() > deadline => {
-                let why = match told {
+                return Err(match told {
                     Ok((partitions, online)) => {
-                        format!("{online} of {partitions} have one, but {expected} had one before")
+                        Failure::failed(format!("controller {leader} leads, but not every partition has a leader"))
+                            .why(format!("{online} of {partitions} have one, but {expected} had one before"))
+                            .next("`kafka-topics --describe --unavailable-partitions` names them")
                     }
-                    Err(reason) => format!("no broker answers: {reason}"),
-                };
-                return Err(Failure::failed(format!(
-                    "controller {leader} leads, but not every partition has a leader"
-                ))
-                .why(why)
-                .next("`kafka-topics --describe --unavailable-partitions` names them"));
+                    Err(reason) => {
+                        Failure::failed(format!("controller {leader} leads, but the partitions can't be checked"))
+                            .why(format!("no broker answers: {reason}"))
+                            .next(
+                                "check that brokers run; if they need TLS or a login, add --broker-client-config FILE",
+                            )
+                    }
+                });
             }
             _ => sleep(LOOK_EVERY).await,
         }

@@ -60,7 +60,7 @@ impl Successor {
         let OwnListener { name, listen, voters, files, authorities, settings, file } = listener;
         let prefix = format!("listener.name.{}", name.to_lowercase());
         let data_dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
-        let protocol = SecurityProtocol { tls: files.is_some(), sasl: settings.users.is_some() };
+        let protocol = SecurityProtocol { tls: files.is_some(), sasl: settings.mechanism().is_some() };
         let mut properties = Properties::new()
             .with("process.roles", "controller")
             .with("node.id", own)
@@ -77,8 +77,20 @@ impl Successor {
         if let Some(files) = files {
             successor.certificates(&files, authorities, &prefix, &data_dir);
         }
-        if settings.users.is_some() {
-            successor.properties.set("sasl.mechanism.controller.protocol", broker_service::wire::PLAIN);
+        if let Some(mechanism) = settings.mechanism() {
+            successor.properties.set("sasl.mechanism.controller.protocol", mechanism);
+            // Ours accepted no other, whatever the file lists. By default Kafka's OAUTHBEARER accepts unsigned tokens.
+            successor.properties.set(&format!("{prefix}.sasl.enabled.mechanisms"), mechanism);
+        }
+        if let Some(service) = &settings.kerberos {
+            successor.properties.set("sasl.kerberos.service.name", service.name());
+            successor.properties.set("sasl.kerberos.principal.to.local.rules", &service.rules);
+            if let Some(file) = &service.login.krb5_conf {
+                // Kafka ignores this line, but `hand-over --wait` logs in with the same file.
+                successor.properties.set("java.security.krb5.conf", file.display());
+            }
+            successor.principal = service.own_user();
+        } else if settings.users.is_some() {
             successor.principal = settings.login.map(Principal::user).ok_or_else(|| {
                 format!(
                     "{prefix}.plain.sasl.jaas.config has no username and password of one of its users: Kafka's \
@@ -223,6 +235,24 @@ mod tests {
         assert!(!format!("{guarded:?}").contains("hunter"));
         let (without, _folder) = successor(&text.replace(" username=\"controller\"", ""));
         assert!(without.principal.unwrap_err().contains("no username and password"));
+    }
+
+    #[test]
+    fn it_accepts_only_the_mechanism_that_ours_did_and_gives_users_the_same_names() {
+        let (successor, _folder) = successor(
+            "listener.security.protocol.map=CTRL:SASL_PLAINTEXT\nlistener.name.ctrl.sasl.enabled.mechanisms=GSSAPI,OAUTHBEARER\n\
+             sasl.kerberos.principal.to.local.rules=RULE:[2:$2]\nlistener.name.ctrl.gssapi.sasl.jaas.config=\
+             com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true keyTab=\"/k\" principal=\"mq/c\";",
+        );
+        for (key, value) in [
+            ("listener.security.protocol.map", "CTRL:SASL_PLAINTEXT"),
+            ("listener.name.ctrl.sasl.enabled.mechanisms", "GSSAPI"),
+            ("sasl.mechanism.controller.protocol", "GSSAPI"),
+            ("sasl.kerberos.service.name", "mq"),
+            ("sasl.kerberos.principal.to.local.rules", "RULE:[2:$2]"),
+        ] {
+            assert_eq!(successor.properties.get(key), Some(value), "{key}");
+        }
     }
 
     #[test]

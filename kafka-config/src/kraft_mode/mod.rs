@@ -11,6 +11,7 @@
 
 mod at_start;
 pub mod in_metadata;
+mod oauth;
 pub mod removed;
 mod startable;
 mod with_controllers;
@@ -20,6 +21,7 @@ use std::path::PathBuf;
 use metadata_core::id::NodeId;
 
 pub use self::at_start::needed_at_start;
+pub use self::oauth::allowed_urls_option;
 use self::removed::advice;
 pub use self::startable::refusals;
 pub use self::with_controllers::in_kraft_mode;
@@ -168,7 +170,7 @@ impl BrokerConfig {
     fn keep(&self, target: &mut Properties) {
         for (key, value) in self.written.iter() {
             match (key, advice(key, self.properties.get(key).unwrap_or_default())) {
-                (_, None) => target.set(key, without_leftovers(key, value)),
+                (_, None) => target.set(key, oauth::with_current_handler(without_leftovers(key, value))),
                 ("authorizer.class.name", Some(_)) => target.set(key, STANDARD_AUTHORIZER),
                 ("delegation.token.master.key", Some(_)) => target.set("delegation.token.secret.key", value),
                 ("log.segment.bytes", Some(_)) => target.set(key, SEGMENT_BYTES_MIN),

@@ -4,7 +4,7 @@
 use metadata_core::id::NodeId;
 
 use super::{PROTOCOL_MAP, Quorum};
-use crate::{BrokerConfig, Properties, Voters, jaas};
+use crate::{BrokerConfig, Properties, SecurityProtocol, Voters, jaas};
 
 /// The configuration of broker `id` in KRaft mode. `old` is its configuration in ZooKeeper mode; `controller` is that
 /// of a controller, which shows where all controllers are and how they are secured.
@@ -43,7 +43,10 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
         new.set(PROTOCOL_MAP, map);
         new.remove(&format!("{listener}sasl.enabled.mechanisms"));
     }
-    if protocol.starts_with("SASL_") {
+    if protocol.starts_with("SASL_") && controller.get("sasl.mechanism.controller.protocol") == Some("GSSAPI") {
+        new.remove(&login);
+        with_kerberos(&mut new, old, &listener, get("sasl.kerberos.service.name")?)?;
+    } else if protocol.starts_with("SASL_") {
         let users = format!("listener.name.{}.plain.sasl.jaas.config", theirs.to_lowercase());
         // A user who is not a super user may lack ClusterAction, and a broker does not start without it.
         let authorizer = controller.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty());
@@ -58,6 +61,37 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
         new.remove(&login);
     }
     Ok(new)
+}
+
+/// Lets a broker authenticate to the controllers with the keytab that it has. `listener` is the prefix of the settings for
+/// their listener.
+///
+/// # Errors
+/// It does not use Kerberos so far.
+fn with_kerberos(new: &mut Properties, old: &BrokerConfig, listener: &str, service: &str) -> Result<(), String> {
+    const MODULE: &str = "gssapi.sasl.jaas.config";
+    let key = format!("{listener}{MODULE}");
+    let of_any_listener = || new.iter().find(|(key, _)| key.ends_with(MODULE));
+    let module = new.get(&key).or_else(|| Some(old.between_brokers(MODULE).pop().or_else(of_any_listener)?.1));
+    let has_kerberos = |listener: &String| {
+        let name = listener.split(':').next().unwrap_or_default();
+        let mechanisms = new.at_listener(name, "sasl.enabled.mechanisms").unwrap_or("GSSAPI");
+        mechanisms.contains("GSSAPI")
+            && matches!(SecurityProtocol::in_map(new.get(PROTOCOL_MAP), name), Ok(Some(it)) if it.sasl)
+    };
+    match module.map(str::to_owned) {
+        Some(module) => new.set(&key, module),
+        // The section KafkaServer of its JAAS file applies to the controllers' listener too.
+        None if old.listeners().iter().any(has_kerberos) => {}
+        None => {
+            return Err(format!(
+                "the controllers ask for Kerberos, but this broker has no keytab: add {key} to its file"
+            ));
+        }
+    }
+    new.set("sasl.mechanism.controller.protocol", "GSSAPI");
+    new.set(&format!("{listener}sasl.kerberos.service.name"), service);
+    Ok(())
 }
 
 /// The credentials with which a broker authenticates to a listener that has the users of `config`: preferably a user
@@ -128,6 +162,34 @@ mod tests {
             let login = new.get("listener.name.controller.plain.sasl.jaas.config").expect("a login");
             assert!(login.contains(&format!("username=\"{expected}\"")), "{super_users}");
         }
+    }
+
+    #[test]
+    fn with_kerberos_a_broker_uses_the_keytab_that_it_has() {
+        let controller = controller("SASL_PLAINTEXT")
+            .with("sasl.mechanism.controller.protocol", "GSSAPI")
+            .with("sasl.kerberos.service.name", "mq");
+        let made = |more: &str| {
+            in_kraft_mode(NodeId(4), &BrokerConfig::parse(&format!("{OLD}{more}")).expect("a file"), &controller)
+        };
+        let other = "listener.name.a.gssapi.sasl.jaas.config=other\n";
+        for (more, expected) in [
+            (
+                &format!("{other}inter.broker.listener.name=IN\nlistener.name.in.gssapi.sasl.jaas.config=own")[..],
+                Some("own"),
+            ),
+            (other, Some("other")),
+            ("listeners=SASL_SSL://b:1", None),
+        ] {
+            let new = made(more).expect("a configuration");
+            let get = |key: &str| new.at_listener("CONTROLLER", key);
+            assert_eq!((get("gssapi.sasl.jaas.config"), get("plain.sasl.jaas.config")), (expected, None), "{more}");
+            assert_eq!(
+                (get("sasl.mechanism.controller.protocol"), get("sasl.kerberos.service.name")),
+                (Some("GSSAPI"), Some("mq"))
+            );
+        }
+        assert!(made("").expect_err("a refusal").contains("no keytab"));
     }
 
     #[test]

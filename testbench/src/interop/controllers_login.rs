@@ -1,8 +1,10 @@
 //! The security of the controllers' listener: all clients authenticate with SASL PLAIN, optionally over TLS. With TLS,
-//! brokers use the same security among themselves.
+//! brokers use the same security among themselves, or certificates, or an [`Issuer`], which clients then use too.
+//! Kerberos replaces PLAIN at the controllers' listener as well.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 
 use broker_service::channel::{BrokerFiles, ChannelSecurity, SaslCredentials, SaslMechanism};
 use broker_service::{Secret, wire};
@@ -10,10 +12,10 @@ use controller::failure::Failure;
 use kafka_config::jaas::PLAIN_MODULE;
 
 use super::broker_mode::SECURITY_PROTOCOLS;
+use super::issuer::{ADMIN as USER, GUEST, IMPOSTOR, Issuer};
 use crate::kafka::{ControllersSecurity, Properties, write_private};
 
-/// One of the super users. Its password protects nothing.
-const USER: &str = "admin";
+/// The super user's password. It protects nothing.
 const PASSWORD: &str = "controllers-secret";
 
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
@@ -27,8 +29,6 @@ const BETWEEN_BROKERS: &str = "BROKERS";
 /// The listeners of a test cluster's brokers for clients, and also for other brokers if nothing is secured.
 const FOR_CLIENTS: [&str; 2] = ["PLAINTEXT", "SASL_PLAINTEXT"];
 
-/// A user that can authenticate, but has no rights.
-const GUEST: &str = "guest";
 const GUESTS_PASSWORD: &str = "guests-secret";
 
 /// The identity of a client that sends a request to a controller.
@@ -37,6 +37,8 @@ pub(super) enum Caller {
     SuperUser,
     /// It is authenticated, and no ACL allows it anything.
     WithoutRights,
+    /// It claims to be the super user, with credentials that must be refused.
+    Impostor,
     NotLoggedIn,
 }
 
@@ -46,6 +48,7 @@ pub(super) struct ControllersLogin {
     certificates: Option<PathBuf>,
     /// Whether brokers authenticate to each other with mTLS, in place of passwords.
     by_certificate: bool,
+    issuer: Option<Arc<Issuer>>,
 }
 
 impl ControllersLogin {
@@ -73,13 +76,42 @@ impl ControllersLogin {
             .with("ssl.truststore.location", folder.join("ca.pem").display())
             .with("ssl.keystore.type", "PEM")
             .with("ssl.keystore.location", folder.join("own.pem").display());
-        client.write(&folder.join("client.properties")).map_err(unwritten)?;
-        Ok(Self { certificates: Some(folder.to_owned()), by_certificate: false })
+        client.write(&folder.join(format!("{USER}.properties"))).map_err(unwritten)?;
+        Ok(Self { certificates: Some(folder.to_owned()), ..Self::default() })
     }
 
     /// The same, but brokers authenticate to each other with mTLS.
     pub(super) fn by_certificate(self) -> Self {
         Self { by_certificate: true, ..self }
+    }
+
+    /// The same, but brokers and clients authenticate with what `issuer` gives them.
+    ///
+    /// # Errors
+    /// The settings of clients can't be written.
+    pub(super) fn with_issuer(self, issuer: Issuer) -> Result<Self, Failure> {
+        let authorities = self.authorities().unwrap_or_default();
+        for user in [USER, GUEST, IMPOSTOR] {
+            let client = issuer
+                .client(user)
+                .with("ssl.truststore.type", "PEM")
+                .with("ssl.truststore.location", authorities.display());
+            let file = self.client_file(user);
+            client.write(&file).map_err(Failure::unwritten(&file))?;
+        }
+        Ok(Self { issuer: Some(Arc::new(issuer)), ..self })
+    }
+
+    pub(super) fn issuer(&self) -> Option<&Issuer> {
+        self.issuer.as_deref()
+    }
+
+    fn kdc(&self) -> Option<&Issuer> {
+        self.issuer().filter(|issuer| matches!(issuer, Issuer::Kdc(_)))
+    }
+
+    fn client_file(&self, user: &str) -> PathBuf {
+        self.file(&format!("{user}.properties")).unwrap_or_default()
     }
 
     fn file(&self, name: &str) -> Option<PathBuf> {
@@ -124,14 +156,22 @@ impl ControllersLogin {
             let known: Vec<_> = protocols.split(',').filter(|entry| !entry.starts_with("CONTROLLER:")).collect();
             properties.set(PROTOCOL_MAP, known.join(","));
         }
-        properties.set("sasl.mechanism.inter.broker.protocol", wire::PLAIN);
+        let mechanism = self.issuer().map_or(wire::PLAIN, Issuer::mechanism);
+        properties.set("sasl.mechanism.inter.broker.protocol", mechanism);
+        if let Some(issuer) = self.issuer() {
+            let others = properties.get("sasl.enabled.mechanisms").unwrap_or_default();
+            properties.set("sasl.enabled.mechanisms", format!("{others},{mechanism}"));
+            for listener in [BETWEEN_BROKERS, "SASL_PLAINTEXT"] {
+                issuer.set_at(listener, properties);
+            }
+        }
         let mut set = |key: &str, value: &str| {
             properties.set(&format!("listener.name.{}.{key}", BETWEEN_BROKERS.to_lowercase()), value);
         };
         if self.by_certificate {
             set("ssl.client.auth", "required");
         } else {
-            set("sasl.enabled.mechanisms", wire::PLAIN);
+            set("sasl.enabled.mechanisms", mechanism);
             set("plain.sasl.jaas.config", &users());
         }
         set("ssl.keystore.type", "PEM");
@@ -143,9 +183,15 @@ impl ControllersLogin {
     /// The settings of a broker; also those of a controller, except for its certificate.
     pub(super) fn set_in(&self, properties: &mut Properties) {
         properties.set(PROTOCOL_MAP, self.protocols());
-        properties.set("sasl.mechanism.controller.protocol", wire::PLAIN);
-        properties.set("listener.name.controller.sasl.enabled.mechanisms", wire::PLAIN);
-        properties.set("listener.name.controller.plain.sasl.jaas.config", users());
+        let mechanism = self.kdc().map_or(wire::PLAIN, Issuer::mechanism);
+        properties.set("sasl.mechanism.controller.protocol", mechanism);
+        properties.set("listener.name.controller.sasl.enabled.mechanisms", mechanism);
+        match self.kdc() {
+            Some(kdc) => {
+                ["CONTROLLER", BETWEEN_BROKERS, "SASL_PLAINTEXT"].iter().for_each(|it| kdc.set_at(it, properties))
+            }
+            None => properties.set("listener.name.controller.plain.sasl.jaas.config", users()),
+        }
         if self.by_certificate {
             properties.set(&format!("listener.name.{}.ssl.client.auth", BETWEEN_BROKERS.to_lowercase()), "required");
         }
@@ -167,7 +213,7 @@ impl ControllersLogin {
     /// The arguments of our controllers for their certificate, and for connections to brokers.
     pub(super) fn arguments(&self) -> Vec<String> {
         let (Some(own), Some(authorities)) = (self.file("own.pem"), self.file("ca.pem")) else { return Vec::new() };
-        let client = self.file("client.properties").unwrap_or_default();
+        let client = self.client_file(USER);
         let own = own.display().to_string();
         let flags = [
             ("--broker-listener-cert", own.clone()),
@@ -185,7 +231,29 @@ impl ControllersLogin {
     /// # Errors
     /// This program was built without TLS.
     pub(super) fn security(&self, caller: Caller) -> Result<ControllersSecurity, Failure> {
+        if self.kdc().is_some() { self.by_issuer(caller) } else { self.by_password(caller) }
+    }
+
+    /// As [`Self::security`], for the listener between brokers; `None` if that has no SASL.
+    pub(super) fn among_brokers(&self, caller: Caller) -> Option<Result<ControllersSecurity, Failure>> {
+        let has_sasl = self.certificates.is_some() && !self.by_certificate;
+        has_sasl.then(|| if self.issuer.is_some() { self.by_issuer(caller) } else { self.by_password(caller) })
+    }
+
+    fn by_issuer(&self, caller: Caller) -> Result<ControllersSecurity, Failure> {
         let user = match caller {
+            Caller::SuperUser => USER,
+            Caller::WithoutRights => GUEST,
+            Caller::Impostor => IMPOSTOR,
+            Caller::NotLoggedIn => return self.by_password(caller),
+        };
+        let channel = broker_service::settings::channel_security(&self.client_file(user))?;
+        Ok(ControllersSecurity { channel, protocol: kafka_config::SecurityProtocol { tls: true, sasl: true }.number() })
+    }
+
+    fn by_password(&self, caller: Caller) -> Result<ControllersSecurity, Failure> {
+        let user = match caller {
+            Caller::Impostor => Some((USER, GUESTS_PASSWORD)),
             Caller::SuperUser => Some((USER, PASSWORD)),
             Caller::WithoutRights => Some((GUEST, GUESTS_PASSWORD)),
             Caller::NotLoggedIn => None,
@@ -210,12 +278,13 @@ fn users() -> String {
     format!("{PLAIN_MODULE} required username=\"{USER}\" password=\"{PASSWORD}\" {users};")
 }
 
-fn openssl(folder: &Path, line: &str) -> Result<(), Failure> {
+/// Runs `openssl`, and returns its output.
+pub(super) fn openssl(folder: &Path, line: &str) -> Result<Vec<u8>, Failure> {
     let failed = || Failure::failed("no certificates can be made").next("install openssl");
     let output = Command::new("openssl").args(line.split(' ')).current_dir(folder).output();
     let output = output.map_err(|error| failed().because(&error))?;
     if output.status.success() {
-        return Ok(());
+        return Ok(output.stdout);
     }
     Err(failed().why(String::from_utf8_lossy(&output.stderr).trim().to_owned()))
 }

@@ -18,6 +18,8 @@ use crate::zookeeper::start_zookeeper;
 pub struct Lab {
     shell: Shell,
     folder: TempDir,
+    /// Java options for all of Kafka's programs.
+    pub(super) java: Vec<String>,
 }
 
 impl Lab {
@@ -28,7 +30,7 @@ impl Lab {
     pub fn new(shell: &Shell) -> Result<Self, Failure> {
         let folder = TempDir::with_prefix("interop-");
         let folder = folder.map_err(|error| Failure::failed("can't make a temporary folder").because(&error))?;
-        Ok(Self { shell: shell.clone(), folder })
+        Ok(Self { shell: shell.clone(), folder, java: Vec::new() })
     }
 
     /// Reports the current step on stderr.
@@ -64,7 +66,10 @@ impl Lab {
     pub async fn kafka(&self, release: Release) -> Result<Kafka, Failure> {
         let shell = self.shell.clone();
         let none = move |reason| Failure::failed(format!("there is no Kafka {release} to ask")).why(reason);
-        blocking("can't look for Kafka", move || Kafka::find(release, &|line| shell.note(line)).map_err(none)).await
+        let kafka =
+            blocking("can't look for Kafka", move || Kafka::find(release, &|line| shell.note(line)).map_err(none))
+                .await?;
+        Ok(kafka.with_options(&self.java))
     }
 
     /// A new, empty ZooKeeper.

@@ -13,6 +13,7 @@ mod configurations;
 mod controllers_login;
 mod differential;
 mod findings;
+mod issuer;
 mod kafka_reads;
 mod kafka_tests;
 pub(crate) mod lab;
@@ -34,7 +35,7 @@ pub(crate) use self::configurations::{Shape, shapes};
 pub use self::findings::Findings;
 pub use self::kafka_tests::{Judged, KafkaTestsOptions};
 pub use self::lab::Lab;
-pub use self::online::{MessagesSeen, OnlineOptions, Phase, Tour, Whose, tour};
+pub use self::online::{Login, MessagesSeen, OnlineOptions, Phase, Tour, Whose, tour};
 pub use self::part::{Part, PartOptions, PartReport, Verdict};
 pub use self::populate::{
     AclEntry, Grant, HalfDone, MadeBrokerConfig, MadeQuota, MadeToken, MadeTopic, MadeUser, Pattern, PopulateOptions,

@@ -29,6 +29,8 @@ pub struct Kafka {
     java: Arc<str>,
     class_path: Arc<str>,
     classes: ClassArchive,
+    /// Java options for all its programs.
+    options: Arc<[String]>,
 }
 
 impl Kafka {
@@ -46,7 +48,13 @@ impl Kafka {
         )?;
         let jars = maven_jars(&format!("kafka-{release}"), &release.artifacts(), say)?;
         let (class_path, classes) = (class_path(&jars).into(), ClassArchive::beside(&jars));
-        Ok(Self { release, java: java.into(), class_path, classes })
+        Ok(Self { release, java: java.into(), class_path, classes, options: Arc::default() })
+    }
+
+    /// The same, with these Java options for all its programs.
+    #[must_use]
+    pub fn with_options(self, options: &[String]) -> Self {
+        Self { options: options.into(), ..self }
     }
 
     /// The release.
@@ -79,6 +87,7 @@ impl Kafka {
         let class = class.ok_or_else(|| format!("Kafka {} has no program {program:?}", self.release))?;
         let quick = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"];
         let mut arguments = self.classes.options();
+        arguments.extend_from_slice(&self.options);
         arguments.extend(quick.iter().chain(options).chain(&["-cp", &self.class_path, class]).map(|&it| it.to_owned()));
         Ok(arguments)
     }

@@ -9,7 +9,8 @@ use serde::Serialize;
 use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, columns};
 
 use crate::interop::{
-    Captured, Judged, KafkaTestsOptions, Lab, OnlineOptions, Part, PartOptions, PartReport, Phase, Whose, capture,
+    Captured, Judged, KafkaTestsOptions, Lab, Login, OnlineOptions, Part, PartOptions, PartReport, Phase, Whose,
+    capture,
 };
 use crate::kafka::Release;
 use crate::repository_root;
@@ -134,9 +135,13 @@ struct OnlineArgs {
     #[arg(long)]
     tls: bool,
 
-    /// As --tls, but brokers authenticate to each other with certificates alone
-    #[arg(long)]
-    mtls: bool,
+    /// As --tls, but brokers authenticate to each other in this way, without passwords
+    #[arg(long, value_name = "HOW")]
+    login: Option<Login>,
+
+    /// Make only the changes of metadata that depend on the clients' login, for a shorter run
+    #[arg(long, conflicts_with = "rollback_at")]
+    few_changes: bool,
 
     /// Run the tests of franz-go, a client written in Go, in each phase
     #[arg(long)]
@@ -221,7 +226,8 @@ impl OnlineArgs {
             one_restart,
             trials,
             tls,
-            mtls,
+            login,
+            few_changes,
             franz_go,
             ..
         } = *self;
@@ -238,7 +244,8 @@ impl OnlineArgs {
             one_restart: one_restart && !(self.compare && number > 0),
             trials,
             tls,
-            mtls,
+            login,
+            few_changes,
             franz_go,
         });
         (0..self.repeat).flat_map(move |_| once.clone())

@@ -72,7 +72,7 @@ impl Binary {
     }
 }
 
-/// Whether the program needs TLS: `interop` has brokers and controllers that use it.
+/// Whether the program needs TLS, and Kerberos with it: `interop` has brokers and controllers that use them.
 fn needs_tls(arguments: &[OsString]) -> bool {
     verb(arguments).is_some_and(|verb| verb == "interop") && !arguments.iter().any(asks)
 }
@@ -162,7 +162,7 @@ fn build(binary: Binary, profile: Profile, tls: bool) -> io::Result<Option<PathB
     let mut cargo = without_own_package(Path::new(&cargo));
     cargo.args(["build", "--profile", profile.name()]).args(binary.selection());
     if tls {
-        cargo.args(["--features", "tls"]);
+        cargo.args(["--features", "kerberos,tls"]);
     }
     if env::var_os("CARGO_INCREMENTAL").is_none() && !program.parent().is_some_and(compiled_incrementally) {
         cargo.env("CARGO_INCREMENTAL", "0");

@@ -62,7 +62,13 @@ pub(super) const FLEET: Trial = Trial {
 
 pub(super) const INTEROP: Trial = Trial {
     short: &[&["interop", "--quick"]],
-    long: &[&["interop"], &["interop", "online", "--one-restart", "--kill-leaders"]],
+    long: &[
+        &["interop"],
+        &["interop", "online", "--one-restart", "--kill-leaders"],
+        &["interop", "online", "--one-restart", "--straight-to-4", "--few-changes", "--login", "mtls"],
+        &["interop", "online", "--one-restart", "--straight-to-4", "--few-changes", "--login", "kerberos"],
+        &["interop", "online", "--one-restart", "--straight-to-4", "--few-changes", "--login", "oauth"],
+    ],
     judge: judge_parts,
 };
 

@@ -11,7 +11,7 @@ use kafka_config::{ListenerVoters, SecurityProtocol, Voters};
 use metadata_core::id::NodeId;
 use metadata_core::image::Endpoint;
 
-use super::brokers::{BrokersArgs, every_controller, reachable, with_tls};
+use super::brokers::{BrokersArgs, every_controller, reachable, with_kerberos, with_tls};
 use super::zookeeper::ZooKeeperArgs;
 
 impl BrokersArgs {
@@ -53,7 +53,7 @@ impl BrokersArgs {
         quorum: Option<&Voters>,
         file: &ZooKeeperArgs,
     ) -> Result<ListenerAmongBrokers, Failure> {
-        let BrokersListener { protocol, by_certificate, is_optional } = file.brokers_listener(listener)?;
+        let BrokersListener { protocol, by_certificate, is_optional, kerberos } = file.brokers_listener(listener)?;
         let protocol = protocol.unwrap_or(SecurityProtocol::PLAINTEXT);
         let for_clients = self.client_listener.iter().any(|clients| clients.listener == listener);
         let why = || format!("ssl.client.auth asks for certificates at {listener}, which has no SASL");
@@ -99,6 +99,7 @@ impl BrokersArgs {
         let at = voters.0.get(&own).and_then(|address| self.advertised(address));
         let AdvertisedListener { host, port, .. } =
             at.ok_or_else(|| Failure::usage(format!("controller {own} has no address at {listener}")))?;
+        let security = with_kerberos(security, kerberos.as_ref(), listener, &host)?;
         let endpoint = Endpoint { host, port, security_protocol: protocol.number() };
         Ok(ListenerAmongBrokers { endpoint, security, by_certificate })
     }
@@ -137,6 +138,12 @@ mod tests {
             ("", &["X=1@a:2,2@b:2", "x=1@a:3,2@b:3"], "X twice"),
             ("", &["X=1@a:2"], "--client-listener"),
             ("", &["X=1@0.0.0.0:2,2@b:2"], "--client-listener"),
+            (
+                "INSIDE:SASL_PLAINTEXT\nlistener.name.inside.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule \
+                 required useKeyTab=true storeKey=true keyTab=\"/k\" principal=\"kafka/b@A.COM\";",
+                &[],
+                "ticket for kafka/a",
+            ),
             ("X:SSL", &["X=1@a:2,2@b:2"], "--broker-listener-cert"),
             ("X:SSL\nssl.client.auth=required", &["X=1@a:2,2@b:2"], "leave out that --client-listener"),
             ("INSIDE:SSL\nssl.client.auth=required", &[], "--broker-listener-ca"),

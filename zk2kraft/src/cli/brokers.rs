@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use broker_service::channel::{ChannelSecurity, ControllerSettings};
+use broker_service::kerberos::KerberosService;
 use broker_service::serve::{AdvertisedListener, AmongBrokers};
 use broker_service::settings::ListenerSettings;
 use broker_service::wire::{ClientCertificates, ListenerFiles, ListenerSecurity};
@@ -79,7 +80,7 @@ pub struct BrokersArgs {
     pub broker_listener_client_auth: Option<ClientAuth>,
 
     /// How to connect to brokers in ZooKeeper mode whose listener is not PLAINTEXT: a file with Kafka's client settings
-    /// (sasl.mechanism, sasl.jaas.config, ssl.truststore.*, ssl.keystore.*)
+    /// (sasl.*, ssl.truststore.*, ssl.keystore.*)
     #[arg(long, value_name = "FILE", help_heading = "Brokers")]
     pub broker_client_config: Option<PathBuf>,
 }
@@ -145,7 +146,7 @@ impl BrokersArgs {
         };
         // Names come from certificates only where clients show them, and have no SASL user.
         let by_certificate = clients != ClientCertificates::NotAsked;
-        let by_certificate = by_certificate && file.listener(&self.controller_listener_name)?.users.is_none();
+        let by_certificate = by_certificate && file.listener(&self.controller_listener_name)?.mechanism().is_none();
         let principal_rules = if by_certificate { file.principal_rules(&self.controller_listener_name)? } else { None };
         Ok(Some(ListenerFiles { certificate, key, clients, principal_rules }))
     }
@@ -162,7 +163,7 @@ impl BrokersArgs {
     pub fn knows_brokers(&self, file: &ZooKeeperArgs) -> Result<bool, Failure> {
         let certificates =
             self.broker_listener_ca.is_some() && self.broker_listener_client_auth != Some(ClientAuth::None);
-        Ok(certificates || file.listener(&self.controller_listener_name)?.users.is_some())
+        Ok(certificates || file.listener(&self.controller_listener_name)?.mechanism().is_some())
     }
 
     /// The files that were given, with their flags.
@@ -187,7 +188,7 @@ impl BrokersArgs {
     /// # Errors
     /// As [`Self::serve`].
     pub fn security(&self, file: &ZooKeeperArgs) -> Result<&'static str, Failure> {
-        let sasl = file.listener(&self.controller_listener_name)?.users.is_some();
+        let sasl = file.listener(&self.controller_listener_name)?.mechanism().is_some();
         Ok(SecurityProtocol { tls: self.broker_listener_cert.is_some(), sasl }.name())
     }
 
@@ -224,10 +225,12 @@ impl BrokersArgs {
             every_controller(&voters, quorum, own, "--broker-voters")?;
         }
         reachable(&voters, "--broker-voters")?;
+        let host = voters.get(&own).and_then(|address| self.advertised(address)).map(|it| it.host).unwrap_or_default();
         let advertised = voters.into_iter().filter_map(|(id, address)| Some((id, self.advertised(&address)?)));
         let channel = channel_security(self.broker_client_config.as_deref())?;
         let among_brokers = self.among_brokers(own, quorum, file, &channel)?;
         let inter_broker_listener = self.inter_broker_listener.to_uppercase();
+        self.as_closed_as_the_brokers(file)?;
         let agreed = ControllerSettings {
             inter_broker_listener: inter_broker_listener.clone(),
             listeners: among_brokers.iter().flat_map(protocols).collect(),
@@ -236,7 +239,7 @@ impl BrokersArgs {
         Ok(Some(ServeBrokers {
             listen,
             advertised: advertised.collect(),
-            security: self.listener_security(file)?,
+            security: self.listener_security(file, &host)?,
             inter_broker_listener,
             among_brokers,
             agreed,
@@ -244,12 +247,29 @@ impl BrokersArgs {
         }))
     }
 
-    fn listener_security(&self, file: &ZooKeeperArgs) -> Result<ListenerSecurity, Failure> {
+    /// Refuses to be the open door of a cluster whose brokers authenticate to each other, unless the file asks for it.
+    fn as_closed_as_the_brokers(&self, file: &ZooKeeperArgs) -> Result<(), Failure> {
+        let (own, theirs) = (&self.controller_listener_name, &self.inter_broker_listener);
+        if self.one_restart.is_none() || self.knows_brokers(file)? || file.listener(own)?.protocol.is_some() {
+            return Ok(());
+        }
+        let brokers = file.brokers_listener(theirs)?;
+        if !brokers.by_certificate && !brokers.protocol.is_some_and(|it| it.sasl) {
+            return Ok(());
+        }
+        let open = self.security(file)?;
+        Err(Failure::usage(format!("any client that reaches the listener {own} could use it without a login"))
+.why(format!("brokers authenticate at {theirs}, but the controllers' file sets no security for {own}"))
+.next("give it SASL, with passwords as in docs/crossing.md, or with Kerberos as in docs/secured.md")
+.next(format!("or, if only brokers and controllers can reach that port, write {own}:{open} into listener.security.protocol.map")))
+    }
+
+    fn listener_security(&self, file: &ZooKeeperArgs, host: &str) -> Result<ListenerSecurity, Failure> {
         let name = &self.controller_listener_name;
-        let ListenerSettings { protocol, users, .. } = file.listener(name)?;
+        let ListenerSettings { protocol, users, kerberos, .. } = file.listener(name)?;
         let security = match users {
             Some(users) => ListenerSecurity::default().with_users(users),
-            None => ListenerSecurity::default(),
+            None => with_kerberos(ListenerSecurity::default(), kerberos.as_ref(), name, host)?,
         };
         let Some(files) = self.listener_files(file)? else {
             return match protocol.filter(|protocol| protocol.tls) {
@@ -298,6 +318,27 @@ pub(super) fn with_tls(security: ListenerSecurity, files: ListenerFiles) -> Resu
     security.with_tls(&files).map_err(|error| {
         Failure::failed("brokers can't be served over TLS").because(&error).next("check the --broker-listener flags")
     })
+}
+
+/// Adds Kerberos, if there is a `service`, to a listener that its clients reach at `host`.
+pub(super) fn with_kerberos(
+    security: ListenerSecurity,
+    service: Option<&KerberosService>,
+    listener: &str,
+    host: &str,
+) -> Result<ListenerSecurity, Failure> {
+    let Some(service) = service else { return Ok(security) };
+    let what = format!("listener {listener} could not accept Kerberos tickets");
+    let key = format!("listener.name.{}.gssapi.sasl.jaas.config", listener.to_lowercase());
+    if !service.is_at(host) {
+        let (name, principal) = (service.name(), &service.login.principal);
+        return Err(Failure::usage(what)
+            .why(format!("its clients would come with a ticket for {name}/{host}, but its principal is {principal}"))
+            .next(format!("name this host's principal and keytab in {key}")));
+    }
+    security
+        .with_kerberos(service)
+        .map_err(|why| Failure::failed(what).why(why).next(format!("compare {key} with docs/kerberos.md")))
 }
 
 /// Refuses voters that are not the whole quorum, because brokers that know only some controllers lose the cluster with
@@ -386,6 +427,21 @@ mod tests {
             let (exit, told) = refused(listener, voters).unwrap();
             assert_eq!(exit, Exit::Usage, "{told}");
             assert!(told.contains(why), "{why}: {told}");
+        }
+    }
+
+    #[test]
+    fn beside_brokers_with_a_login_the_controllers_listener_is_open_only_on_purpose() {
+        let args = parse("--one-restart 1@a:2 --inter-broker-listener IN").unwrap();
+        for (map, is_refused) in
+            [("IN:PLAINTEXT", false), ("IN:SASL_PLAINTEXT", true), ("IN:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT", false)]
+        {
+            let config = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&config, format!("zookeeper.connect=z:1\nlistener.security.protocol.map={map}")).unwrap();
+            let file = ZooKeeperArgs { zookeeper_config: Some(config.path().to_owned()), ..ZooKeeperArgs::default() };
+            let refused =
+                args.serve(NodeId(1), None, &file).err().map(|failure| failure.what().contains("without a login"));
+            assert_eq!(refused, is_refused.then_some(true), "{map}");
         }
     }
 

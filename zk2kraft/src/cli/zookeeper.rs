@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::{fmt, fs};
 
 use broker_service::channel::{BrokerSettings, ControllerSettings};
-use broker_service::settings::{BrokersListener, ListenerSettings, ServingSettings, principal_rules};
+use broker_service::settings::{
+    BrokersListener, ListenerSettings, ServingSettings, kerberos_listeners, principal_rules,
+};
 use clap::Args;
 use controller::failure::Failure;
 use kafka_config::Properties;
@@ -147,7 +149,8 @@ impl ZooKeeperArgs {
         // Read without `settings`, because the file of a controller that never had a ZooKeeper names none.
         let file = self.read_from(|properties| Ok::<_, String>(BrokerSettings::of(properties.iter())))?;
         let says_who_judges = self.serving()?.says_who_judges;
-        Ok(ControllerSettings { file, says_who_judges, ..ControllerSettings::default() })
+        let kerberos = self.read_from(|properties| Ok::<_, String>(kerberos_listeners(properties)))?;
+        Ok(ControllerSettings { file, kerberos, says_who_judges, ..ControllerSettings::default() })
     }
 
     /// Reads some of the settings in the configuration file.

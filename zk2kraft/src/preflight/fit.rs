@@ -178,7 +178,7 @@ fn code(unfit: Unfit) -> Code {
         Unfit::ProtocolTooOld => Code::BrokerProtocol,
         Unfit::ControlPlaneListener => Code::ControlPlaneListener,
         Unfit::OtherListener | Unfit::OtherProtocol => Code::ListenerMismatch,
-        Unfit::CertificatesAlone | Unfit::LoginUnknown => Code::BrokerLogin,
+        Unfit::CertificatesAlone | Unfit::LoginUnknown | Unfit::OtherKerberos => Code::BrokerLogin,
         Unfit::AuthorizerUnknown => Code::AuthorizerUnknown,
         Unfit::AuthorizerMissing => Code::AuthorizerMissing,
         Unfit::ZnodesOpen => Code::ZnodesOpen,

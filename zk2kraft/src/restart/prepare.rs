@@ -5,7 +5,7 @@ use std::path::Path;
 
 use controller::failure::Failure;
 use controller::roll::BeforeRestart;
-use kafka_config::kraft_mode::{in_kraft_mode, refusals};
+use kafka_config::kraft_mode::{allowed_urls_option, in_kraft_mode, refusals};
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 
@@ -79,6 +79,9 @@ pub(crate) async fn prepare(
             "from the dynamic configs, because a broker in KRaft mode needs them in its file: {}",
             names.join(", ")
         ));
+    }
+    if let Some(option) = allowed_urls_option(&new) {
+        remarks.push(format!("as Kafka 4, broker {id} starts only with this in KAFKA_OPTS: {option}"));
     }
     Ok(Prepared { new, remarks })
 }

@@ -24,14 +24,15 @@ pub(crate) async fn run(args: migrate::Args, interceptor: Option<Arc<dyn Interce
         args.serve()?;
     }
     let security = brokers.security(args.zookeeper())?;
-    for line in settings(&brokers.voters(args.node_id()), &brokers.controller_listener_name, security) {
+    let kerberos = args.zookeeper().listener(&brokers.controller_listener_name)?.kerberos.is_some();
+    for line in settings(&brokers.voters(args.node_id()), &brokers.controller_listener_name, security, kerberos) {
         shell.note(line);
     }
     migrate::run(args, interceptor, shell).await
 }
 
 /// The settings that brokers need to work with this controller.
-fn settings(voters: &str, listener: &str, security: &str) -> Vec<String> {
+fn settings(voters: &str, listener: &str, security: &str, kerberos: bool) -> Vec<String> {
     let lines = |head: &str, settings: &[String]| {
         let settings = settings.iter().map(|setting| format!("  {setting}"));
         std::iter::once(head.to_owned()).chain(settings).collect::<Vec<_>>()
@@ -41,7 +42,10 @@ fn settings(voters: &str, listener: &str, security: &str) -> Vec<String> {
         format!("controller.listener.names={listener}"),
         format!("listener.security.protocol.map=..., {listener}:{security}"),
     ];
-    if security.starts_with("SASL_") {
+    if kerberos {
+        found.push("sasl.mechanism.controller.protocol=GSSAPI".to_owned());
+        found.push(format!("listener.name.{}.gssapi.sasl.jaas.config=the broker's keytab", listener.to_lowercase()));
+    } else if security.starts_with("SASL_") {
         found.push(format!("sasl.mechanism.controller.protocol={PLAIN}"));
         found.push(format!(
             "listener.name.{}.plain.sasl.jaas.config={PLAIN_MODULE} required username=\"..\" password=\"..\";",
@@ -75,7 +79,7 @@ mod tests {
 
     #[test]
     fn brokers_are_told_where_the_controllers_are() {
-        let told = settings("3000@a:9093,3001@b:9093", "CTRL", "SSL");
+        let told = settings("3000@a:9093,3001@b:9093", "CTRL", "SSL", false);
         for setting in [
             "controller.quorum.voters=3000@a:9093,3001@b:9093",
             "controller.listener.names=CTRL",
@@ -87,7 +91,7 @@ mod tests {
             assert!(told.iter().any(|line| line.contains(setting)), "{setting}: {told:?}");
         }
         assert!(!told.concat().contains("sasl"), "{told:?}");
-        let logins = settings("3000@a:9093", "CTRL", "SASL_SSL").concat();
+        let logins = settings("3000@a:9093", "CTRL", "SASL_SSL", false).concat();
         assert!(logins.contains("listener.name.ctrl.plain.sasl.jaas.config="), "{logins}");
     }
 }

@@ -1,9 +1,13 @@
 //! SASL authentication to a broker: SaslHandshake, then SaslAuthenticate, as in Kafka's clients.
 
+mod oauth;
+mod provider;
 mod scram;
+mod token_owner;
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -14,11 +18,16 @@ use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use metadata_core::id::NodeId;
 use tokio::time::Instant;
 
+pub(super) use self::oauth::Tokens;
+pub use self::oauth::{OAUTHBEARER, OAuthLogin, TokenSource};
+pub use self::provider::TokenProvider;
 use self::scram::Scram;
+pub(crate) use self::token_owner::owner_of_token;
 use super::link::Link;
 use super::trouble::Trouble;
 use crate::Secret;
 use crate::convert::text;
+use crate::kerberos::{GSSAPI, Initiator};
 use crate::scram_hash::Hash;
 
 /// From this version of SaslHandshake on, SaslAuthenticate carries the messages that follow.
@@ -31,7 +40,7 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 /// The number of characters of a broker's error message that are passed on.
 const MESSAGE_CHARS_MAX: usize = 200;
 
-/// A mechanism: Kafka's `sasl.mechanism`.
+/// A mechanism with a password: Kafka's `sasl.mechanism`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SaslMechanism {
     /// `PLAIN`: sends user and password in clear text. Use it only on connections that can't be intercepted.
@@ -43,7 +52,7 @@ pub enum SaslMechanism {
 }
 
 impl SaslMechanism {
-    /// All supported mechanisms.
+    /// All of them.
     pub const ALL: [Self; 3] = [Self::Plain, Self::ScramSha256, Self::ScramSha512];
 
     /// Kafka's name.
@@ -84,19 +93,25 @@ pub struct SaslCredentials {
     pub password: Secret,
 }
 
-/// Authenticates this controller. The connection may be used for as long as the broker allows.
-pub(super) async fn authenticate(link: &mut Link, credentials: &SaslCredentials, own: NodeId) -> Result<(), Trouble> {
-    let SaslCredentials { mechanism, user, password } = credentials;
-    let during = |trouble: Trouble| trouble.during(&format!("SASL {mechanism} as user {user:?}"));
+/// How the controller authenticates.
+#[derive(Debug, Clone)]
+pub(super) enum Login {
+    Password(SaslCredentials),
+    Kerberos(Arc<Initiator>),
+    OAuth(Arc<Tokens>),
+}
+
+/// Authenticates this controller to the broker at `host`. The connection may be used for as long as the broker allows.
+pub(super) async fn authenticate(link: &mut Link, login: &Login, host: &str, own: NodeId) -> Result<(), Trouble> {
     let mut talk = Talk { link, own };
-    talk.agree_on(*mechanism).await.map_err(during)?;
-    let lifetime = match mechanism {
-        SaslMechanism::Plain => talk.plain(user, password).await,
-        SaslMechanism::ScramSha256 => talk.scram(Hash::Sha256, user, password).await,
-        SaslMechanism::ScramSha512 => talk.scram(Hash::Sha512, user, password).await,
+    let (lifetime, how) = match login {
+        Login::Password(it) => (talk.password(it).await, format!("{} as user {:?}", it.mechanism, it.user)),
+        Login::Kerberos(initiator) => (talk.kerberos(initiator, host).await, GSSAPI.to_owned()),
+        Login::OAuth(tokens) => (talk.oauth(tokens).await, OAUTHBEARER.to_owned()),
     };
+    let lifetime = lifetime.map_err(|trouble| trouble.during(&format!("SASL {how}")))?;
     // A little earlier, as in Kafka's clients, so that requests in flight are still answered.
-    link.good_until = lifetime.map_err(during)?.map(|lifetime| Instant::now() + lifetime * 17 / 20);
+    link.good_until = lifetime.map(|lifetime| Instant::now() + lifetime * 17 / 20);
     Ok(())
 }
 
@@ -107,8 +122,8 @@ struct Talk<'a> {
 }
 
 impl Talk<'_> {
-    async fn agree_on(&mut self, mechanism: SaslMechanism) -> Result<(), Trouble> {
-        let request = SaslHandshakeRequest::default().with_mechanism(text(mechanism.name()));
+    async fn agree_on(&mut self, mechanism: &str) -> Result<(), Trouble> {
+        let request = SaslHandshakeRequest::default().with_mechanism(text(mechanism));
         let answer = self.link.ask(&request, HANDSHAKE_VERSION, self.own, ANSWER_BYTES_MAX).await?;
         match ResponseError::try_from_code(answer.error_code) {
             None => Ok(()),
@@ -131,6 +146,42 @@ impl Talk<'_> {
         }
         let lifetime = u64::try_from(answer.session_lifetime_ms).ok().filter(|millis| *millis > 0);
         Ok((answer.auth_bytes, lifetime.map(Duration::from_millis)))
+    }
+
+    async fn password(&mut self, credentials: &SaslCredentials) -> Result<Option<Duration>, Trouble> {
+        let SaslCredentials { mechanism, user, password } = credentials;
+        self.agree_on(mechanism.name()).await?;
+        match mechanism {
+            SaslMechanism::Plain => self.plain(user, password).await,
+            SaslMechanism::ScramSha256 => self.scram(Hash::Sha256, user, password).await,
+            SaslMechanism::ScramSha512 => self.scram(Hash::Sha512, user, password).await,
+        }
+    }
+
+    /// RFC 4752, with a proof of the broker's identity.
+    async fn kerberos(&mut self, initiator: &Initiator, host: &str) -> Result<Option<Duration>, Trouble> {
+        self.agree_on(GSSAPI).await?;
+        let (ticket, begun) = initiator.begin(host).await?;
+        let (reply, _) = self.say(ticket).await.inspect_err(|trouble| {
+            if matches!(trouble, Trouble::Refused(_)) {
+                initiator.forget(host);
+            }
+        })?;
+        let context = begun.check_reply(&reply).map_err(Trouble::Refused)?;
+        let (offer, _) = self.say(Vec::new()).await?;
+        Ok(self.say(context.choose(&offer).map_err(Trouble::Refused)?).await?.1)
+    }
+
+    /// RFC 7628. A broker refuses a token with a response that has no error code, but is not empty.
+    async fn oauth(&mut self, tokens: &Tokens) -> Result<Option<Duration>, Trouble> {
+        self.agree_on(OAUTHBEARER).await?;
+        let (refusal, lifetime) = self.say(tokens.message().await?).await?;
+        if refusal.is_empty() {
+            return Ok(lifetime);
+        }
+        tokens.forget().await;
+        let said = excerpt(&String::from_utf8_lossy(&refusal));
+        Err(Trouble::Refused(format!("the broker refuses the token with {said}: its log has the reason")))
     }
 
     /// RFC 4616, without an authorization identity.

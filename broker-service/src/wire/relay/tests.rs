@@ -5,13 +5,15 @@ use bytes::BytesMut;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{
     AlterPartitionRequest, AlterPartitionResponse, ApiVersionsRequest, CreateTopicsRequest, CreateTopicsResponse,
-    FindCoordinatorRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest, SaslHandshakeResponse,
+    FindCoordinatorRequest, RequestHeader, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
+    SaslHandshakeResponse,
 };
-use kafka_protocol::protocol::{Encodable, HeaderVersion};
+use kafka_protocol::protocol::{Decodable as _, Encodable, HeaderVersion};
 use tokio::io::DuplexStream;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
+use crate::Principal;
 use crate::convert::text;
 use crate::wire::ListenerLimits;
 use crate::wire::places::Places;
@@ -51,18 +53,22 @@ impl Neighbours for One {
 }
 
 /// A broker that answers each request with its API key, or with what `special` returns.
-async fn broker(special: impl Fn(i16) -> Option<Vec<u8>> + Send + 'static) -> u16 {
+async fn broker(special: impl Fn(i16) -> Option<Vec<u8>> + Clone + Send + 'static) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(async move {
-        let (mut stream, _) = listener.accept().await.unwrap();
-        while let Ok(length) = stream.read_u32().await {
-            let mut frame = vec![0; length as usize];
-            stream.read_exact(&mut frame).await.unwrap();
-            let key = i16::from_be_bytes([frame[0], frame[1]]);
-            let body = special(key).unwrap_or_else(|| key.to_be_bytes().to_vec());
-            let answer = [&(body.len() as u32 + 4).to_be_bytes()[..], &frame[4..8], &body].concat();
-            stream.write_all(&answer).await.unwrap();
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let special = special.clone();
+            tokio::spawn(async move {
+                while let Ok(length) = stream.read_u32().await {
+                    let mut frame = vec![0; length as usize];
+                    stream.read_exact(&mut frame).await.unwrap();
+                    let key = i16::from_be_bytes([frame[0], frame[1]]);
+                    let body = special(key).unwrap_or_else(|| key.to_be_bytes().to_vec());
+                    let answer = [&(body.len() as u32 + 4).to_be_bytes()[..], &frame[4..8], &body].concat();
+                    stream.write_all(&answer).await.unwrap();
+                }
+            });
         }
     });
     port
@@ -88,7 +94,7 @@ impl Client {
                 token_authenticated: false,
                 client_id: String::new(),
             };
-            relay(exchange, caller, sasl, &*service, &neighbours).await
+            relay(exchange, caller, sasl, None, &*service, &neighbours).await
         });
         (Self(here), controller, relaying)
     }
@@ -198,4 +204,51 @@ async fn who_sends_messages_or_finds_no_broker_is_told_by_the_end_of_the_connect
     let (mut client, _, relaying) = Client::of(One(broker(|_| None).await), false);
     assert_eq!(client.ask(&ProduceRequest::default(), 9).await, None);
     assert!(relaying.await.unwrap().unwrap_err().contains("messages"));
+}
+
+/// A broker that answers each handshake with `code`, and each message of a login with `answer`.
+async fn judging(code: i16, answer: SaslAuthenticateResponse) -> One {
+    let judge = move |key| {
+        let mut body = BytesMut::new();
+        if key == SaslHandshakeRequest::KEY {
+            SaslHandshakeResponse::default().with_error_code(code).encode(&mut body, 1).unwrap();
+        } else {
+            // The header of version 2 ends with its tags.
+            body.extend([0]);
+            answer.encode(&mut body, 2).unwrap();
+        }
+        Some(body.to_vec())
+    };
+    One(broker(judge).await)
+}
+
+#[tokio::test]
+async fn a_response_without_an_error_is_not_always_consent() {
+    // The token is not signed, and claims {"sub":"admin"}.
+    const TOKEN: &str = "n,,\x01auth=Bearer eyJhbGciOiJub25lIn0.eyJzdWIiOiJhZG1pbiJ9.\x01\x01";
+    const PASSWORD: &str = "\0admin\0guessed";
+    let fine = SaslAuthenticateResponse::default;
+    for (handshakes, code, message, answer, is_known) in [
+        (&[("OAUTHBEARER", 1)][..], 0, TOKEN, fine(), true),
+        (&[("OAUTHBEARER", 1)], 0, TOKEN, fine().with_session_lifetime_ms(i64::MAX), true),
+        (&[("OAUTHBEARER", 1)], 0, TOKEN, fine().with_session_lifetime_ms(1), false),
+        (&[("OAUTHBEARER", 1)], 0, TOKEN, fine().with_auth_bytes(r#"{"status":"invalid_token"}"#.into()), false),
+        (&[("PLAIN", 1)], 0, PASSWORD, fine(), true),
+        (&[("PLAIN", 1)], 34, PASSWORD, fine(), false),
+        (&[("OAUTHBEARER", 1), ("PLAIN", 1)], 0, PASSWORD, fine(), false),
+        (&[("PLAIN", 1), ("OAUTHBEARER", 0)], 0, PASSWORD, fine(), false),
+        (&[("OAUTHBEARER", 0), ("PLAIN", 1)], 0, PASSWORD, fine(), false),
+    ] {
+        let case = format!("{handshakes:?}, {code}, {answer:?}");
+        let (mut client, controller, _relaying) = Client::of(judging(code, answer).await, true);
+        for (mechanism, version) in handshakes {
+            client.ask(&SaslHandshakeRequest::default().with_mechanism(text(mechanism)), *version).await.unwrap();
+        }
+        client.ask(&SaslAuthenticateRequest::default().with_auth_bytes(message.into()), 2).await.unwrap();
+        // The shortest session is over after this.
+        tokio::time::sleep(Duration::from_millis(2)).await;
+        client.ask(&AlterPartitionRequest::default(), 3).await;
+        let expected = Vec::from_iter(is_known.then_some("AlterPartition by User:admin"));
+        assert_eq!(*controller.0.lock().unwrap(), expected, "{case}");
+    }
 }

@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use controller::failure::Failure;
 use futures::{StreamExt as _, stream};
-use store_zk::client::config::Credentials;
 
 use super::phase::Phase;
 use crate::interop::ZkModeCluster;
@@ -57,14 +56,13 @@ impl Changes {
     /// With `one_restart`, tools are sometimes sent to the wrong broker: a KRaft-mode broker names any other one as the
     /// controller, even a ZooKeeper-mode broker that can't forward the request
     /// (`KRaftMetadataCache.getRandomAliveBroker`).
-    pub(super) fn new(cluster: &ZkModeCluster, user: &Credentials, one_restart: bool) -> Result<Self, Failure> {
+    pub(super) fn new(
+        cluster: &ZkModeCluster,
+        user: &str,
+        settings: &Properties,
+        one_restart: bool,
+    ) -> Result<Self, Failure> {
         let login = cluster.folder().join("changes.login");
-        let module = "org.apache.kafka.common.security.scram.ScramLoginModule required";
-        let (name, password) = (&user.user, user.password.expose());
-        let settings = Properties::new()
-            .with("security.protocol", "SASL_PLAINTEXT")
-            .with("sasl.mechanism", "SCRAM-SHA-512")
-            .with("sasl.jaas.config", format!("{module} username=\"{name}\" password=\"{password}\";"));
         settings
             .write(&login)
             .map_err(|error| Failure::failed(format!("can't write {}", login.display())).because(&error))?;
@@ -73,7 +71,7 @@ impl Changes {
             kafka: cluster.kafka().clone(),
             sasl_bootstrap: cluster.sasl_bootstrap(),
             folder: cluster.folder().to_owned(),
-            user: name.clone(),
+            user: user.to_owned(),
             login,
             misdirected_max: if one_restart { 10 } else { 0 },
         })
@@ -97,6 +95,33 @@ impl Changes {
                 }
             }
         }
+        self.as_a_client(phase, &mut changed).await;
+        match self.asked.goes_through(&format!("born-{phase}"), "first").await {
+            Ok(()) => changed.made += 1,
+            Err(failure) => changed.broken.push(format!("{phase}: a topic that its first message creates: {failure}")),
+        }
+        self.look(phase, before, &mut changed).await;
+        Ok(changed)
+    }
+
+    /// Makes only the changes that depend on the user's login.
+    pub(super) async fn make_few(&self, phase: Phase) -> Result<Changed, Failure> {
+        if phase == Phase::ZooKeeper {
+            for call in
+                first(phase, &self.user).iter().filter(|call| call.arguments.iter().any(|it| it == USERS_TOPICS))
+            {
+                self.ask(call)
+                    .await
+                    .map_err(|why| Failure::failed("the user gets no right to create topics").why(why))?;
+            }
+        }
+        let mut changed = Changed::default();
+        self.as_a_client(phase, &mut changed).await;
+        Ok(changed)
+    }
+
+    /// What the user does with its own login.
+    async fn as_a_client(&self, phase: Phase, changed: &mut Changed) {
         for (what, outcome) in
             [("a delegation token", self.token().await), ("a topic of a user", self.topic_of_the_user(phase).await)]
         {
@@ -105,12 +130,10 @@ impl Changes {
                 Err(reason) => changed.broken.push(format!("{phase}: {what}: {reason}")),
             }
         }
-        match self.asked.goes_through(&format!("born-{phase}"), "first").await {
-            Ok(()) => changed.made += 1,
-            Err(failure) => changed.broken.push(format!("{phase}: a topic that its first message creates: {failure}")),
+        // This tool asks every broker, and so the controller that passes for one.
+        if let Err(reason) = self.as_the_user(Program::ConsumerGroups, "--list --timeout 30000").await {
+            changed.broken.push(format!("{phase}: the list of groups: {reason}"));
         }
-        self.look(phase, before, &mut changed).await;
-        Ok(changed)
     }
 
     /// Runs a tool, with retries where a user would retry.

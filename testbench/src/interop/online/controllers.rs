@@ -158,8 +158,8 @@ impl Controllers {
     }
 
     /// Requests that the controllers wrongly accept from users without rights.
-    pub(super) async fn strangers(&self) -> Result<Vec<String>, Failure> {
-        self.listeners.strangers(self.leader("lead", None).await?).await
+    pub(super) async fn strangers(&self, phase: super::Phase) -> Result<Vec<String>, Failure> {
+        self.listeners.strangers(self.leader("lead", None).await?, phase).await
     }
 
     /// Waits until dual-write begins.

@@ -42,6 +42,7 @@ use controller::fresh_bytes;
 use self::workload::{Plan, Topic, Workload};
 use super::broker_mode::{in_kraft_mode, in_migration_mode};
 use super::controllers_login::ControllersLogin;
+use super::issuer::{Issuer, Kdc, Provider, WORKER as USER};
 use super::lab::{failed, raise_metadata_version};
 use super::rollback::tools::KafkaTools;
 use super::served::session_ended;
@@ -50,12 +51,23 @@ use crate::kafka::{KafkaServer, Properties, Release};
 
 const BROKERS: [i32; 3] = [0, 1, 2];
 
-/// The user name of the clients. Its password protects nothing.
-const USER: &str = "worker";
+/// The clients' password. It protects nothing.
 const PASSWORD: &str = "workers-secret";
 
 /// A broker without heartbeats is fenced after this time, unless it is configured otherwise.
 const BROKER_SESSION: Duration = Duration::from_secs(9);
+
+/// A way to authenticate without a password.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum Login {
+    /// Certificates alone, between brokers
+    Mtls,
+    /// Tickets of MIT's KDC, for brokers, controllers and clients
+    Kerberos,
+    /// Signed tokens of a provider, for brokers and clients
+    Oauth,
+}
 
 /// The options of the script.
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -87,10 +99,12 @@ pub struct OnlineOptions {
     /// Whether to use TLS between controllers and from brokers to controllers, and with our controllers also between
     /// brokers.
     pub tls: bool,
-    /// Whether brokers authenticate to each other with mTLS, which includes `tls`.
-    pub mtls: bool,
+    /// How brokers authenticate to each other, if not with passwords. It includes `tls`.
+    pub login: Option<Login>,
     /// Whether to run the tests of franz-go in each phase.
     pub franz_go: bool,
+    /// Whether to make only the changes of metadata that depend on the clients' login.
+    pub few_changes: bool,
 }
 
 impl Default for OnlineOptions {
@@ -108,8 +122,9 @@ impl Default for OnlineOptions {
             one_restart: false,
             trials: 0,
             tls: false,
-            mtls: false,
+            login: None,
             franz_go: false,
+            few_changes: false,
         }
     }
 }
@@ -148,7 +163,7 @@ pub(super) async fn run(lab: &Lab, runs: &[OnlineOptions]) -> Result<Findings, F
         // Failures of Kafka's controllers are an expected result of a comparison.
         let judged = options.whose == Whose::Ours || runs.iter().all(|run| run.whose == options.whose);
         // Each run has its own place, so that none can depend on what another left behind.
-        match go(&Lab::new(lab.shell())?, *options).await {
+        match go(Lab::new(lab.shell())?, *options).await {
             Ok(report) => {
                 report.lines().into_iter().for_each(|line| lab.shell().say(line));
                 for what in report.broken() {
@@ -171,13 +186,11 @@ pub(super) async fn run(lab: &Lab, runs: &[OnlineOptions]) -> Result<Findings, F
     Ok(findings)
 }
 
-async fn go(lab: &Lab, options: OnlineOptions) -> Result<Report, Failure> {
+async fn go(mut lab: Lab, options: OnlineOptions) -> Result<Report, Failure> {
     let began = Instant::now();
-    let login = match options.tls || options.mtls {
-        true if options.mtls => ControllersLogin::over_tls(&lab.folder("certificates")?)?.by_certificate(),
-        true => ControllersLogin::over_tls(&lab.folder("certificates")?)?,
-        false => ControllersLogin::default(),
-    };
+    let login = login(&lab, options).await?;
+    lab.java.extend(login.issuer().map(Issuer::java_option));
+    let lab = &lab;
     let franz_go = if options.franz_go { Some(FranzGo::build(lab).await?) } else { None };
     let cluster = cluster(lab, options, &login).await?;
     let user = Credentials { user: USER.to_owned(), password: Secret::new(PASSWORD) };
@@ -186,7 +199,8 @@ async fn go(lab: &Lab, options: OnlineOptions) -> Result<Report, Failure> {
         folder: lab.folder("clients")?,
         sasl_bootstrap: cluster.sasl_bootstrap(),
         plain_bootstrap: cluster.bootstrap(),
-        user: user.clone(),
+        user,
+        issued: login.issuer().map(|issuer| issuer.client(USER)),
         topics: "work".to_owned(),
         messages_per_second: 100,
         messages_per_round: 3000,
@@ -195,8 +209,10 @@ async fn go(lab: &Lab, options: OnlineOptions) -> Result<Report, Failure> {
     plan.prepare(6, 3).await?;
     lab.note("clients begin to produce, to consume, and to copy in transactions");
     let topics = [Topic::Plain, Topic::Input].map(|topic| plan.topic(topic));
+    let changes = Changes::new(&cluster, USER, &plan.login(), options.one_restart)?;
     let workload = Workload::start(plan).await?;
-    let settings = options.one_restart.then(|| Settings::change(&cluster.bootstrap(), &topics));
+    let settings =
+        (options.one_restart && !options.few_changes).then(|| Settings::change(&cluster.bootstrap(), &topics));
     let before = cluster.brokers.iter().map(|broker| broker.spec().properties.clone()).collect();
     let listeners = listeners(options, login)?;
     let mut script = Script {
@@ -207,7 +223,7 @@ async fn go(lab: &Lab, options: OnlineOptions) -> Result<Report, Failure> {
         listeners,
         controllers: None,
         asked: KafkaTools::new(&cluster),
-        changes: Changes::new(&cluster, &user, options.one_restart)?,
+        changes,
         cluster,
         workload,
         franz_go,
@@ -227,6 +243,19 @@ async fn go(lab: &Lab, options: OnlineOptions) -> Result<Report, Failure> {
     drop(controllers);
     let restarts = cluster.brokers.iter().map(KafkaServer::restarts).max().unwrap_or_default();
     Ok(Report::new(options, phases, clients, settings, &failures, began.elapsed(), restarts))
+}
+
+async fn login(lab: &Lab, options: OnlineOptions) -> Result<ControllersLogin, Failure> {
+    let over_tls = || ControllersLogin::over_tls(&lab.folder("certificates")?);
+    match options.login {
+        None if options.tls => over_tls(),
+        None => Ok(ControllersLogin::default()),
+        Some(Login::Mtls) => Ok(over_tls()?.by_certificate()),
+        Some(Login::Kerberos) => over_tls()?.with_issuer(Issuer::Kdc(Kdc::start(&lab.folder("kdc")?).await?)),
+        Some(Login::Oauth) => {
+            over_tls()?.with_issuer(Issuer::Provider(Provider::start(&lab.folder("provider")?).await?))
+        }
+    }
 }
 
 fn listeners(options: OnlineOptions, login: ControllersLogin) -> Result<Listeners, Failure> {
@@ -441,7 +470,13 @@ impl Script<'_> {
                     None => None,
                 })
             };
-            let (Changed { made, broken }, tests) = tokio::try_join!(self.changes.make(phase, self.last), tests)?;
+            let changes = async {
+                match self.options.few_changes {
+                    true => self.changes.make_few(phase).await,
+                    false => self.changes.make(phase, self.last).await,
+                }
+            };
+            let (Changed { made, broken }, tests) = tokio::try_join!(changes, tests)?;
             let two_kinds = self.options.one_restart && phase == Phase::Rolling;
             self.report(|phase| {
                 phase.changes = made;
@@ -452,7 +487,7 @@ impl Script<'_> {
         }
         self.online().await?;
         if phase.is_governed() {
-            let let_in = self.controllers()?.strangers().await?;
+            let let_in = self.controllers()?.strangers(phase).await?;
             self.report(|phase| phase.broken.extend(let_in));
         }
         if phase == Phase::HandedOver {

@@ -3,8 +3,9 @@
 
 use broker_service::KafkaError;
 use controller::failure::Failure;
-use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
+use kafka_protocol::messages::{AllocateProducerIdsRequest, BrokerId, UnregisterBrokerRequest};
 
+use super::Phase;
 use super::controllers::Listeners;
 use crate::interop::controllers_login::Caller;
 
@@ -12,33 +13,39 @@ use crate::interop::controllers_login::Caller;
 const NO_BROKER: i32 = 999_999;
 
 impl Listeners {
-    /// Requests the removal of a broker, as a user without rights, without authentication, and for comparison as a
-    /// super user. Returns the answers that are wrong.
+    /// Requests what only brokers and operators may, as each kind of stranger, and for comparison as a super user: at the
+    /// controllers' own listener, and where ours pass for brokers. Returns the answers that are wrong.
     ///
     /// # Errors
     /// There are no certificates for the requests.
-    pub(super) async fn strangers(&self, leader: i32) -> Result<Vec<String>, Failure> {
+    pub(super) async fn strangers(&self, leader: i32, phase: Phase) -> Result<Vec<String>, Failure> {
+        let own = self.ports.get(&leader).copied().unwrap_or_default();
+        let among =
+            self.among_brokers.first().and_then(|(_, ports)| ports.get(&leader)).filter(|_| phase < Phase::HandedOver);
         let mut wrong = Vec::new();
-        for (who, caller, expected) in [
-            ("a super user", Caller::SuperUser, Some(KafkaError::BrokerIdNotRegistered)),
-            ("a user without rights", Caller::WithoutRights, Some(KafkaError::ClusterAuthorizationFailed)),
-            ("a client without authentication", Caller::NotLoggedIn, None),
-        ] {
-            let answer = self.unregister(leader, caller).await?;
-            if answer.as_ref().ok() != expected.map(KafkaError::code).as_ref() {
-                let expected = expected.map_or("no answer".to_owned(), |error| format!("error {}", error.code()));
-                wrong.push(format!(
-                    "{who} requested the removal of a broker: controller {leader} answered {answer:?} instead of {expected}"
-                ));
+        for caller in [Caller::SuperUser, Caller::WithoutRights, Caller::Impostor, Caller::NotLoggedIn] {
+            let mut judge = |what: &str, answer: Result<i16, String>, if_allowed: KafkaError| {
+                let expected = match caller {
+                    Caller::SuperUser => Some(if_allowed.code()),
+                    Caller::WithoutRights => Some(KafkaError::ClusterAuthorizationFailed.code()),
+                    Caller::Impostor | Caller::NotLoggedIn => None,
+                };
+                if answer.as_ref().ok() != expected.as_ref() {
+                    let expected = expected.map_or("no answer".to_owned(), |code| format!("error {code}"));
+                    wrong.push(format!(
+                        "{caller:?} requested {what}: controller {leader} answered {answer:?} instead of {expected}"
+                    ));
+                }
+            };
+            let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(NO_BROKER));
+            let answer = self.login.security(caller)?.ask(own, &request, 0).await;
+            judge("the removal of a broker", answer.map(|it| it.error_code), KafkaError::BrokerIdNotRegistered);
+            if let (Some(port), Some(security)) = (among, self.login.among_brokers(caller)) {
+                let request = AllocateProducerIdsRequest::default().with_broker_id(BrokerId(NO_BROKER));
+                let answer = security?.ask(*port, &request, 0).await;
+                judge("producer ids among the brokers", answer.map(|it| it.error_code), KafkaError::StaleBrokerEpoch);
             }
         }
         Ok(wrong)
-    }
-
-    async fn unregister(&self, controller: i32, caller: Caller) -> Result<Result<i16, String>, Failure> {
-        let port = self.ports.get(&controller).copied().unwrap_or_default();
-        let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(NO_BROKER));
-        let answer = self.login.security(caller)?.ask(port, &request, 0).await;
-        Ok(answer.map(|answer| answer.error_code))
     }
 }

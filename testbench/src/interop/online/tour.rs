@@ -94,6 +94,7 @@ pub async fn tour(shell: &Shell) -> Result<Tour, Failure> {
         sasl_bootstrap: cluster.sasl_bootstrap(),
         plain_bootstrap: cluster.bootstrap(),
         user: Credentials { user: USER.to_owned(), password: Secret::new(PASSWORD) },
+        issued: None,
         topics: "work".to_owned(),
         messages_per_second: 100,
         messages_per_round: 1000,

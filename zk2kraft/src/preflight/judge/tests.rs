@@ -356,7 +356,8 @@ mod on_files {
             format!("{login}\n{authorizer}\n"),
             format!("{login}\n{authorizer}\nzookeeper.set.acl=true\n"),
             format!(
-                "{authorizer}\nlistener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT\n"
+                "{authorizer}\nlistener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,\
+                 CONTROLLER:PLAINTEXT\n"
             ),
         ];
         let captured = concat!(env!("CARGO_MANIFEST_DIR"), "/../store-zk/testdata/captured");

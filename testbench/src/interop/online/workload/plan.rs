@@ -42,6 +42,8 @@ pub(in crate::interop) struct Plan {
     pub plain_bootstrap: String,
     /// A user with a SCRAM-SHA-512 password.
     pub(in crate::interop) user: Credentials,
+    /// The SASL settings with which that user authenticates, if not with the password.
+    pub issued: Option<Properties>,
     /// The topics' common name, which is also the prefix of all groups and transactional ids.
     pub topics: String,
     /// Number of messages per second from the producer of the plain topic.
@@ -107,15 +109,20 @@ impl Plan {
         self.folder.join("clients.log4j")
     }
 
-    /// The settings of every client that authenticates.
-    fn client(&self) -> Properties {
+    /// The settings with which the user authenticates.
+    pub(in crate::interop) fn login(&self) -> Properties {
         let quoted = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
         let (user, password) = (quoted(&self.user.user), quoted(self.user.password.expose()));
         let module = "org.apache.kafka.common.security.scram.ScramLoginModule required";
-        Properties::new()
-            .with("security.protocol", "SASL_PLAINTEXT")
+        let scram = Properties::new()
             .with("sasl.mechanism", "SCRAM-SHA-512")
-            .with("sasl.jaas.config", format!("{module} username=\"{user}\" password=\"{password}\";"))
+            .with("sasl.jaas.config", format!("{module} username=\"{user}\" password=\"{password}\";"));
+        self.issued.clone().unwrap_or(scram).with("security.protocol", "SASL_PLAINTEXT")
+    }
+
+    /// The settings of every client that authenticates.
+    fn client(&self) -> Properties {
+        self.login()
             .with("request.timeout.ms", 10_000)
             .with("socket.connection.setup.timeout.ms", 5_000)
             .with("reconnect.backoff.ms", 50)

@@ -1,0 +1,56 @@
+//! A build without the feature `kerberos`. These types have no values, so settings for Kerberos are refused when they
+//! are read, and the code that uses them needs no conditions.
+
+use std::time::SystemTime;
+
+use super::{KerberosService, KeytabLogin};
+use crate::Principal;
+use crate::channel::Trouble;
+
+const ABSENT: &str = "Kerberos is not compiled in: build the crate `broker-service` with its feature \"kerberos\"";
+
+#[derive(Debug)]
+pub(crate) enum Acceptor {}
+
+impl Acceptor {
+    pub(crate) fn new(_: &KerberosService) -> Result<Self, String> {
+        Err(ABSENT.to_owned())
+    }
+
+    pub(crate) fn own_user(&self) -> Result<Principal, String> {
+        match *self {}
+    }
+
+    pub(crate) fn accept(&self, _: &[u8], _: SystemTime) -> Result<(Vec<Vec<u8>>, &Self), String> {
+        match *self {}
+    }
+
+    pub(crate) fn finish(&self, _: &[u8]) -> Result<Principal, String> {
+        match *self {}
+    }
+}
+
+#[derive(Debug)]
+pub(crate) enum Initiator {}
+
+impl Initiator {
+    pub(crate) fn new(_: &KeytabLogin, _: &str) -> Result<Self, String> {
+        Err(ABSENT.to_owned())
+    }
+
+    pub(crate) async fn begin(&self, _: &str) -> Result<(Vec<u8>, &Self), Trouble> {
+        match *self {}
+    }
+
+    pub(crate) fn forget(&self, _: &str) {
+        match *self {}
+    }
+
+    pub(crate) fn check_reply(&self, _: &[u8]) -> Result<&Self, String> {
+        match *self {}
+    }
+
+    pub(crate) fn choose(&self, _: &[u8]) -> Result<Vec<u8>, String> {
+        match *self {}
+    }
+}

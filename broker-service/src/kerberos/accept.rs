@@ -1,0 +1,169 @@
+//! Whether a client's ticket is accepted (RFC 4120, 3.2.3), and whose it is.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use rasn_kerberos::{Authenticator, EncApRepPart, EncTicketPart, PrincipalName, Realm, Ticket};
+use rskrb5::ap_req::{ap_options_to_bits, decode_ap_req, decrypt_ap_req_authenticator};
+use rskrb5::client::{self, AP_REQ_AUTHENTICATOR_USAGE};
+use rskrb5::keytab::EncryptionKey;
+use rskrb5::spnego::{GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, Krb5MechToken};
+use sha2::{Digest as _, Sha256};
+
+use super::KerberosService;
+use super::keys::{AES, Keys, NAME_TYPE, shown};
+use super::names::NameRules;
+use super::wrap::Context;
+use crate::Principal;
+
+/// The option with which a client asks the server to prove its identity too (RFC 4120, 5.5.1).
+pub(super) const MUTUAL_REQUIRED: u32 = 0x2000_0000;
+
+/// The flag of a postdated ticket that the KDC has not validated yet (RFC 4120, 5.3).
+const INVALID: usize = 7;
+
+/// The type of checksum that marks an authenticator as one for GSS-API (RFC 4121, 4.1.1).
+const FOR_GSS_API: i32 = 0x8003;
+
+/// Active Directory's tickets, which list a user's groups, are the largest, and stay below this.
+const MESSAGE_BYTES_MAX: usize = 64 << 10;
+
+/// The most authenticators that are remembered: 3,000 logins a second for five minutes.
+const SEEN_MAX: usize = 1_000_000;
+
+/// The digests of the authenticators that were accepted, by the second until which they are valid. All listeners share
+/// them, because they have the same principal: a login that was recorded at one would be valid at the others.
+static SEEN: Mutex<BTreeSet<(i64, [u8; 32])>> = Mutex::new(BTreeSet::new());
+
+/// The server's side of logins.
+#[derive(Debug)]
+pub(crate) struct Acceptor {
+    keys: Keys,
+    rules: NameRules,
+}
+
+/// A login whose ticket was accepted, and whose last message is still to come.
+pub(crate) struct Accepted {
+    user: Principal,
+    context: Context,
+}
+
+impl Accepted {
+    /// Checks the client's last message.
+    pub(crate) fn finish(self, message: &[u8]) -> Result<Principal, String> {
+        self.context.check(message).map(|()| self.user)
+    }
+}
+
+impl Acceptor {
+    pub(crate) fn new(service: &KerberosService) -> Result<Self, String> {
+        let keys = Keys::of(&service.login)?;
+        let rules = NameRules::parse(&service.rules, &keys.config.libdefaults.default_realm)?;
+        Ok(Self { keys, rules })
+    }
+
+    pub(crate) fn own_user(&self) -> Result<Principal, String> {
+        self.user(&self.keys.principal)
+    }
+
+    fn user(&self, principal: &client::Principal) -> Result<Principal, String> {
+        self.rules.name_of(&principal.components, &principal.realm).map(Principal::user).ok_or_else(|| {
+            format!("none of sasl.kerberos.principal.to.local.rules gives {:?} a name", shown(principal))
+        })
+    }
+
+    /// Checks a client's first message. Returns the messages to send, each of which the client answers.
+    pub(crate) fn accept(&self, message: &[u8], now: SystemTime) -> Result<(Vec<Vec<u8>>, Accepted), String> {
+        let token = (message.len() <= MESSAGE_BYTES_MAX).then(|| Krb5MechToken::decode(message).ok()).flatten();
+        let request = token.and_then(|token| decode_ap_req(token.ap_req_bytes()?).ok());
+        let request = request.ok_or("the message has no Kerberos ticket")?;
+        let ticket = self.opened(&request.ticket)?;
+        let session_key = aes(&ticket.key)?;
+        let authenticator = decrypt_ap_req_authenticator(&request, &session_key, AP_REQ_AUTHENTICATOR_USAGE)
+            .map_err(|_| "the client does not have the ticket's session key")?;
+        let seconds = |time: std::time::Duration| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
+        let now = now.duration_since(UNIX_EPOCH).map_or(0, seconds);
+        let skew = seconds(self.keys.config.libdefaults.clockskew);
+        judge(&ticket, &authenticator, now, skew)?;
+        let user = self.user(&principal(&ticket.cname, &ticket.crealm)?)?;
+        remember(&request.authenticator.cipher, authenticator.ctime.0.timestamp().saturating_add(skew), now)?;
+
+        let Authenticator { ctime, cusec, subkey, seq_number, .. } = authenticator;
+        // Without a reply the client expects its own sequence number back, so it serves for both cases.
+        let sequence_number = seq_number.unwrap_or_default();
+        let mut messages = Vec::new();
+        if ap_options_to_bits(&request.ap_options) & MUTUAL_REQUIRED != 0 {
+            let reply = EncApRepPart { ctime, cusec, subkey: None, seq_number: Some(sequence_number) };
+            let reply = rskrb5::ap_rep::encode_build_ap_rep(&reply, &session_key, None).map_err(|it| it.to_string())?;
+            messages.push(Krb5MechToken::ap_rep(reply).encode().map_err(|error| error.to_string())?);
+        }
+        let key = subkey.as_ref().map_or(Ok(session_key), aes)?;
+        let context = Context { key, flags: GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, sequence_number };
+        messages.push(context.no_layer()?);
+        Ok((messages, Accepted { user, context }))
+    }
+
+    /// Decrypts a ticket. Only keys of this principal are tried, whatever else is in the keytab, but all their versions,
+    /// because tools for Active Directory often write a wrong one.
+    fn opened(&self, ticket: &Ticket) -> Result<EncTicketPart, String> {
+        let (own, theirs) = (shown(&self.keys.principal), shown(&principal(&ticket.sname, &ticket.realm)?));
+        if !theirs.eq_ignore_ascii_case(&own) {
+            let theirs: String = theirs.chars().take(200).collect();
+            return Err(format!("the ticket is for {theirs:?}, but this listener is {own}"));
+        }
+        let keytab = self.keys.read()?;
+        let mut keys = keytab.entries().iter();
+        keys.find_map(|entry| rskrb5::ticket::decrypt_ticket_enc_part(ticket, &entry.key).ok()).ok_or_else(|| {
+            let (version, kind) = (ticket.enc_part.kvno.unwrap_or_default(), ticket.enc_part.etype);
+            format!(
+                "no AES key of {own} in the keytab opens the ticket (key version {version}, encryption type {kind})"
+            )
+        })
+    }
+}
+
+/// Checks what was decrypted. Times are in seconds.
+fn judge(ticket: &EncTicketPart, authenticator: &Authenticator, now: i64, skew: i64) -> Result<(), &'static str> {
+    let around_now = now.saturating_sub(skew)..=now.saturating_add(skew);
+    let start = ticket.start_time.as_ref().unwrap_or(&ticket.auth_time).0.timestamp();
+    if authenticator.cname.string != ticket.cname.string || authenticator.crealm != ticket.crealm {
+        Err("the ticket belongs to another principal than the client claims to be")
+    } else if authenticator.cksum.as_ref().is_none_or(|checksum| checksum.r#type != FOR_GSS_API) {
+        Err("the authenticator was made for another protocol")
+    } else if !around_now.contains(&authenticator.ctime.0.timestamp()) {
+        Err("the client's clock differs from this machine's by more than clockskew")
+    } else if start > *around_now.end() || ticket.flags.0.get(INVALID).is_some_and(|flag| *flag) {
+        Err("the ticket is not valid yet")
+    } else if ticket.end_time.0.timestamp() < *around_now.start() {
+        Err("the ticket has expired")
+    } else {
+        Ok(())
+    }
+}
+
+/// Refuses an authenticator that was used before.
+fn remember(encrypted: &[u8], valid_until: i64, now: i64) -> Result<(), &'static str> {
+    let mut seen = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
+    // Entries stay a minute longer, because another thread may have read the clock before this one.
+    while seen.first().is_some_and(|(valid_until, _)| *valid_until < now - 60) {
+        seen.pop_first();
+    }
+    if seen.len() >= SEEN_MAX {
+        return Err("there were too many logins in the last minutes to recognize a replay");
+    }
+    if seen.insert((valid_until, Sha256::digest(encrypted).into())) { Ok(()) } else { Err("the message is a replay") }
+}
+
+fn principal(name: &PrincipalName, realm: &Realm) -> Result<client::Principal, &'static str> {
+    let text = |text: &Realm| str::from_utf8(text.as_bytes()).map(str::to_owned).map_err(|_| "a name is not UTF-8");
+    let components = name.string.iter().map(text).collect::<Result<Vec<_>, _>>()?;
+    Ok(client::Principal::new(text(realm)?, NAME_TYPE, components))
+}
+
+fn aes(key: &rasn_kerberos::EncryptionKey) -> Result<EncryptionKey, String> {
+    match key.r#type {
+        etype if AES.contains(&etype) => Ok(EncryptionKey { etype, value: key.value.to_vec() }),
+        etype => Err(format!("the session key has encryption type {etype}, and only AES is supported")),
+    }
+}

@@ -1,0 +1,78 @@
+//! Both sides of Kerberos as Kafka uses it: SASL GSSAPI (RFC 4752), without a security layer.
+//!
+//! Messages, ciphers, keytabs and the exchanges with the KDC are those of `rskrb5`. The decision whether a ticket is
+//! accepted is ours (`accept.rs`); `ARCHITECTURE.md` explains why.
+
+#[cfg(not(feature = "kerberos"))]
+mod absent;
+#[cfg(feature = "kerberos")]
+mod accept;
+#[cfg(feature = "kerberos")]
+mod initiate;
+#[cfg(feature = "kerberos")]
+mod kdc;
+#[cfg(feature = "kerberos")]
+mod keys;
+#[cfg(feature = "kerberos")]
+mod names;
+#[cfg(test)]
+#[cfg(feature = "kerberos")]
+mod tests;
+#[cfg(feature = "kerberos")]
+mod wrap;
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+#[cfg(not(feature = "kerberos"))]
+pub(crate) use self::absent::{Acceptor, Initiator};
+#[cfg(feature = "kerberos")]
+pub(crate) use self::{accept::Acceptor, initiate::Initiator};
+use crate::Principal;
+
+/// Kafka's name of the mechanism.
+pub const GSSAPI: &str = "GSSAPI";
+
+/// A Kerberos principal, and where its keys are.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeytabLogin {
+    /// `NAME@REALM` or `SERVICE/HOST@REALM`. Without a realm it is in the default one.
+    pub principal: String,
+    /// The keytab. It is read again for each use, so keys can be replaced while a controller runs.
+    pub keytab: PathBuf,
+    /// The `krb5.conf`; `None` for the one in `KRB5_CONFIG`, or else `/etc/krb5.conf`.
+    pub krb5_conf: Option<PathBuf>,
+}
+
+/// What a listener needs to accept Kerberos tickets.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KerberosService {
+    /// The principal for which clients get their tickets: `SERVICE/HOST@REALM`.
+    pub login: KeytabLogin,
+    /// Kafka's `sasl.kerberos.principal.to.local.rules`.
+    pub rules: String,
+}
+
+impl KerberosService {
+    /// The first part of the principal: its clients' `sasl.kerberos.service.name`.
+    pub fn name(&self) -> &str {
+        self.login.principal.split(['/', '@']).next().unwrap_or_default()
+    }
+
+    /// Whether clients that connect to `host` may ask for a ticket for this principal. They complete a short name, and
+    /// look up the name of an address, which can't be foreseen here.
+    pub fn is_at(&self, host: &str) -> bool {
+        let name = self.login.principal.split('@').next().unwrap_or_default();
+        let Some((_, own)) = name.split_once('/') else { return false };
+        let host = host.to_lowercase();
+        own == host || own.starts_with(&format!("{host}.")) || host.parse::<IpAddr>().is_ok()
+    }
+
+    /// The user that the service's own principal is at a listener like this one.
+    ///
+    /// # Errors
+    /// A file or a rule can't be used, or no rule applies.
+    pub fn own_user(&self) -> Result<Principal, String> {
+        Acceptor::new(self)?.own_user()
+    }
+}

@@ -1,0 +1,131 @@
+//! Kafka's `sasl.kerberos.principal.to.local.rules`: how the name of a user follows from its Kerberos principal
+//! (`KerberosShortNamer`).
+
+use regex_lite::Regex;
+
+use crate::java_regex::replaced;
+
+/// The rules, of which the first that applies counts.
+#[derive(Debug)]
+pub(super) struct NameRules(Vec<Rule>);
+
+#[derive(Debug)]
+enum Rule {
+    /// `DEFAULT`: the first component of a principal in this realm, which is the default one.
+    Default(String),
+    /// `RULE:[COMPONENTS:FORMAT](FILTER)s/PATTERN/REPLACEMENT/g/L`; all after the bracket is optional.
+    Rewrite { components: usize, format: String, filter: Option<Regex>, edit: Option<Edit>, case: Option<char> },
+}
+
+#[derive(Debug)]
+struct Edit {
+    pattern: Regex,
+    replacement: String,
+    all: bool,
+}
+
+impl NameRules {
+    /// Reads the value of the setting. Look-around and back-references, which Java has, are refused.
+    pub(super) fn parse(text: &str, default_realm: &str) -> Result<Self, String> {
+        let rules = text.split(',').map(str::trim).map(|text| match text {
+            "DEFAULT" => Ok(Rule::Default(default_realm.to_owned())),
+            _ => rule(text)
+                .map_err(|why| format!("{text:?} in sasl.kerberos.principal.to.local.rules can't be used: {why}")),
+        });
+        rules.collect::<Result<_, _>>().map(Self)
+    }
+
+    /// The user's name; `None` if Kafka would refuse the client.
+    pub(super) fn name_of(&self, components: &[String], realm: &str) -> Option<String> {
+        let parts: Vec<&str> = [realm].into_iter().chain(components.iter().map(String::as_str)).collect();
+        let is_simple = |name: &str| !name.contains(['/', '@']);
+        // With a separator in a component, one principal could pass for another in a rule.
+        if !matches!(components.len(), 1 | 2) || !parts.iter().all(|part| is_simple(part)) {
+            return None;
+        }
+        for rule in &self.0 {
+            match rule {
+                Rule::Default(default) if default == realm => return components.first().cloned(),
+                Rule::Rewrite { components: count, format, filter, edit, case } if *count == components.len() => {
+                    let mut name = formatted(format, &parts)?;
+                    if filter.as_ref().is_some_and(|filter| !filter.is_match(&name)) {
+                        continue;
+                    }
+                    if let Some(Edit { pattern, replacement, all }) = edit {
+                        name = replaced(&name, pattern, replacement, *all)?;
+                    }
+                    return is_simple(&name).then(|| match case {
+                        Some('L') => name.to_lowercase(),
+                        Some(_) => name.to_uppercase(),
+                        None => name,
+                    });
+                }
+                _ => {}
+            }
+        }
+        None
+    }
+}
+
+/// `$0` stands for the realm, `$1` and `$2` for the components.
+fn formatted(format: &str, parts: &[&str]) -> Option<String> {
+    let mut pieces = format.split('$');
+    let mut name = pieces.next()?.to_owned();
+    for piece in pieces {
+        let (number, text) = piece.split_at(piece.bytes().take_while(u8::is_ascii_digit).count());
+        name.extend([*parts.get(number.parse::<usize>().ok()?)?, text]);
+    }
+    Some(name)
+}
+
+fn rule(text: &str) -> Result<Rule, String> {
+    const FORM: &str = "it is neither DEFAULT nor RULE:[NUMBER:FORMAT](FILTER)s/PATTERN/REPLACEMENT/";
+    let compiled = |pattern: &str| Regex::new(pattern).map_err(|error| error.to_string());
+    let (head, mut rest) = text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(']')).ok_or(FORM)?;
+    let (components, format) = head.split_once(':').ok_or(FORM)?;
+    let (mut filter, mut edit) = (None, None);
+    if let Some((pattern, after)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
+        (filter, rest) = (Some(compiled(&format!("^(?:{pattern})$"))?), after);
+    }
+    if let Some((pattern, after)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/')) {
+        let (replacement, after) = after.split_once('/').ok_or(FORM)?;
+        edit = Some(Edit {
+            pattern: compiled(pattern)?,
+            replacement: replacement.to_owned(),
+            all: after.starts_with('g'),
+        });
+        rest = after.strip_prefix('g').unwrap_or(after);
+    }
+    let case = match rest.strip_prefix('/').unwrap_or(rest) {
+        case @ ("" | "L" | "U") => case.chars().next(),
+        _ => return Err(FORM.to_owned()),
+    };
+    Ok(Rule::Rewrite {
+        components: components.parse().map_err(|_| FORM)?,
+        format: format.to_owned(),
+        filter,
+        edit,
+        case,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_follow_from_principals_as_in_kafka() {
+        let rows: Vec<&str> = include_str!("../../testdata/kerberos-names.tsv").lines().collect();
+        assert!(rows.len() > 100);
+        for row in rows {
+            let [rules, principal, expected] = row.split('\t').collect::<Vec<_>>()[..] else { panic!("{row}") };
+            let (name, realm) = principal.rsplit_once('@').unwrap();
+            let components: Vec<String> = name.split('/').map(str::to_owned).collect();
+            let name = match NameRules::parse(rules, "A.COM") {
+                Ok(rules) => rules.name_of(&components, realm).unwrap_or("(refused)".to_owned()),
+                Err(_) => "(no rule)".to_owned(),
+            };
+            assert_eq!(name, expected, "{row}");
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The last two messages of a login, in which both sides agree that Kerberos does not protect what follows (RFC 4752,
+//! 3.1). Kafka leaves that to TLS.
+
+use rskrb5::keytab::EncryptionKey;
+use rskrb5::spnego::{
+    GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, GSSAPI_ACCEPTOR_SEAL_USAGE, GSSAPI_INITIATOR_SEAL_USAGE, WrapToken,
+};
+
+/// The bit for "no security layer".
+const NO_LAYER: u8 = 1;
+
+/// One side's state after the ticket was accepted.
+pub(crate) struct Context {
+    pub(super) key: EncryptionKey,
+    /// The flags of this side's tokens (RFC 4121, 4.2.2).
+    pub(super) flags: u8,
+    pub(super) sequence_number: u32,
+}
+
+fn usage(of_acceptor: bool) -> u32 {
+    if of_acceptor { GSSAPI_ACCEPTOR_SEAL_USAGE } else { GSSAPI_INITIATOR_SEAL_USAGE }
+}
+
+impl Context {
+    fn is_acceptor(&self) -> bool {
+        self.flags & GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR != 0
+    }
+
+    /// This side's message.
+    pub(super) fn no_layer(&self) -> Result<Vec<u8>, String> {
+        let mut token = WrapToken::new(self.flags, self.sequence_number.into()).with_payload([NO_LAYER, 0, 0, 0]);
+        let signed = token.set_checksum(&self.key, usage(self.is_acceptor())).and_then(|()| token.encode());
+        signed.map_err(|error| format!("a message can't be signed: {error}"))
+    }
+
+    /// Checks the other side's message. A client may add a user that it wants to act for. That is ignored, as in Kafka
+    /// (`SaslServerCallbackHandler`): only the ticket counts.
+    pub(super) fn check(&self, message: &[u8]) -> Result<(), String> {
+        let payload = self.opened(message).map_err(|error| format!("its last message is not authentic: {error}"))?;
+        match payload[..] {
+            [layers, _, _, _, ..] if layers & NO_LAYER != 0 => Ok(()),
+            _ => Err("it asks for a security layer, which Kafka does not have".to_owned()),
+        }
+    }
+
+    fn opened(&self, message: &[u8]) -> Result<Vec<u8>, rskrb5::spnego::Error> {
+        let of_acceptor = !self.is_acceptor();
+        let token = WrapToken::decode(message, of_acceptor)?;
+        if token.is_sealed() {
+            return token.decrypt_payload(&self.key, usage(of_acceptor));
+        }
+        // A sender may rotate what follows the header (RFC 4121, 4.2.5), and `rskrb5` undoes that only if it is sealed.
+        let mut message = message.to_vec();
+        if let Some(body) = message.get_mut(16..).filter(|body| !body.is_empty()) {
+            body.rotate_left(usize::from(token.rrc) % body.len());
+        }
+        let token = WrapToken::decode(&message, of_acceptor)?;
+        match token.verify(&self.key, usage(of_acceptor))? {
+            true => Ok(token.payload.unwrap_or_default()),
+            false => Err(rskrb5::spnego::Error::GssChecksumMismatch),
+        }
+    }
+
+    /// Checks the server's offer, and returns the client's answer.
+    pub(crate) fn choose(&self, offer: &[u8]) -> Result<Vec<u8>, String> {
+        self.check(offer)?;
+        self.no_layer()
+    }
+}

@@ -1,0 +1,59 @@
+//! The requests and responses of a client's Kerberos login.
+
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::api::{Heading, Request, Response};
+use super::connection::Exchange;
+use super::login::{LOGIN_WITHIN, REFUSED_AFTER, verdict};
+use crate::Principal;
+use crate::convert::text;
+use crate::kerberos::{Acceptor, GSSAPI};
+
+/// Answers a `handshake` that asks for GSSAPI, and authenticates the client.
+///
+/// # Errors
+/// The ticket is refused, another request came first, or it took too long.
+pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
+    exchange: &mut Exchange<'_, S>,
+    handshake: &Heading,
+    acceptor: &Acceptor,
+) -> Result<Principal, String> {
+    let agreed = SaslHandshakeResponse::default().with_mechanisms(vec![text(GSSAPI)]);
+    exchange.answer(handshake, &Response::SaslHandshake(agreed)).await?;
+    let (mut heading, mut message) = next_message(exchange).await?;
+    let user = match acceptor.accept(&message, SystemTime::now()) {
+        Ok((answers, accepted)) => {
+            for answer in answers {
+                let answer =
+                    SaslAuthenticateResponse::default().with_error_message(None).with_auth_bytes(answer.into());
+                exchange.answer(&heading, &Response::SaslAuthenticate(answer)).await?;
+                (heading, message) = next_message(exchange).await?;
+            }
+            accepted.finish(&message)
+        }
+        Err(why) => Err(why),
+    };
+    if user.is_err() {
+        tokio::time::sleep(REFUSED_AFTER).await;
+    }
+    // The reason may name files and keys, which is none of a stranger's business.
+    let said = user.as_ref().map(drop).map_err(|_| "the Kerberos login is refused, and the controller's log says why");
+    exchange.answer(&heading, &Response::SaslAuthenticate(verdict(said))).await?;
+    user.map_err(|why| format!("authentication with Kerberos failed: {why}"))
+}
+
+async fn next_message<S: AsyncRead + AsyncWrite + Unpin>(
+    exchange: &mut Exchange<'_, S>,
+) -> Result<(Heading, Bytes), String> {
+    let late = |_| format!("it did not authenticate within {} s", LOGIN_WITHIN.as_secs());
+    let asked = tokio::time::timeout(LOGIN_WITHIN, exchange.next()).await.map_err(late)??;
+    let asked = asked.ok_or("it gave up its Kerberos login, as clients do that get no ticket for this host")?;
+    match asked.request {
+        Request::SaslAuthenticate(request) => Ok((asked.heading, request.auth_bytes)),
+        other => Err(format!("it sent {} before it authenticated", other.name())),
+    }
+}

@@ -1,0 +1,102 @@
+//! MIT's KDC, with a realm of its own in a folder.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use controller::failure::Failure;
+use kafka_config::jaas::KERBEROS_MODULE;
+use local_process::Process;
+
+use super::{ADMIN, GUEST, IMPOSTOR, WORKER};
+use crate::interop::lab::port;
+use crate::kafka::Properties;
+
+const REALM: &str = "EXAMPLE.TEST";
+
+/// The servers are the super user only by these rules, and the impostor has no name by them.
+const RULES: &str = "RULE:[2:$1@$0](kafka@EXAMPLE\\.TEST)s/.*/admin/,RULE:[1:$1]/L";
+
+const STARTED_WITHIN: Duration = Duration::from_secs(30);
+
+pub(in crate::interop) struct Kdc {
+    folder: PathBuf,
+    _process: Process,
+}
+
+fn principal(user: &str) -> String {
+    match user {
+        ADMIN => format!("kafka/localhost@{REALM}"),
+        IMPOSTOR => format!("{ADMIN}/elsewhere@{REALM}"),
+        user => format!("{}@{REALM}", user.to_uppercase()),
+    }
+}
+
+impl Kdc {
+    /// Creates the realm and a keytab for each user. Tickets for the servers last two minutes, so a run needs new ones.
+    pub(in crate::interop) async fn start(folder: &Path) -> Result<Self, Failure> {
+        let (port, config, at) = (port()?, folder.join("krb5.conf"), folder.display());
+        let text = format!(
+            "[libdefaults]\ndefault_realm = {REALM}\nudp_preference_limit = 1\n[realms]\n{REALM} = {{\nkdc = 127.0.0.1:{port}\n\
+             kdc_listen = 127.0.0.1:{port}\nkdc_tcp_listen = 127.0.0.1:{port}\ndatabase_name = {at}/principals\n\
+             key_stash_file = {at}/stash\n}}\n[logging]\ndefault = FILE:{at}/kdc.log\n"
+        );
+        std::fs::write(&config, text).map_err(Failure::unwritten(&config))?;
+        let path = format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default());
+        let configure = |command: &mut Command| {
+            command.env("KRB5_CONFIG", &config).env("KRB5_KDC_PROFILE", &config).env("PATH", &path);
+            command.current_dir(folder).stdin(Stdio::null()).stdout(Stdio::null());
+        };
+        let failed =
+            || Failure::failed("no KDC can be started").next("on Debian: apt-get install krb5-kdc krb5-admin-server");
+        let run = |program: &str, line: &str| {
+            let mut command = Command::new(program);
+            configure(&mut command);
+            let output =
+                command.args(line.split(' ')).output().map_err(|error| failed().why(format!("{program}: {error}")))?;
+            if output.status.success() {
+                Ok(())
+            } else {
+                Err(failed().why(String::from_utf8_lossy(&output.stderr).into_owned()))
+            }
+        };
+        run("kdb5_util", "create -s -P protects-nothing")?;
+        for user in [ADMIN, WORKER, GUEST, IMPOSTOR] {
+            run("kadmin.local", &format!("addprinc -randkey +requires_preauth {}", principal(user)))?;
+            run("kadmin.local", &format!("ktadd -k {user}.keytab {}", principal(user)))?;
+        }
+        run("kadmin.local", &format!("modprinc -maxlife 2m {}", principal(ADMIN)))?;
+        let process =
+            Process::spawn("krb5kdc", &["-n".to_owned()], configure).map_err(|error| failed().because(&error))?;
+        let listening = async {
+            while tokio::net::TcpStream::connect(("127.0.0.1", port)).await.is_err() {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        tokio::time::timeout(STARTED_WITHIN, listening).await.map_err(|_| failed().why("krb5kdc does not listen"))?;
+        Ok(Self { folder: folder.to_owned(), _process: process })
+    }
+
+    pub(super) fn java_option(&self) -> String {
+        format!("-Djava.security.krb5.conf={}", self.folder.join("krb5.conf").display())
+    }
+
+    fn set_login(&self, key: &str, user: &str, properties: &mut Properties) {
+        let (at, principal) = (self.folder.display(), principal(user));
+        let options = format!("useKeyTab=true storeKey=true keyTab=\"{at}/{user}.keytab\" principal=\"{principal}\"");
+        properties.set(key, format!("{KERBEROS_MODULE} required {options};"));
+        properties.set("sasl.kerberos.service.name", "kafka");
+        properties.set("java.security.krb5.conf", format!("{at}/krb5.conf"));
+    }
+
+    pub(super) fn client(&self, user: &str) -> Properties {
+        let mut properties = Properties::new();
+        self.set_login("sasl.jaas.config", user, &mut properties);
+        properties
+    }
+
+    pub(super) fn set_at(&self, prefix: &str, properties: &mut Properties) {
+        self.set_login(&format!("{prefix}.sasl.jaas.config"), ADMIN, properties);
+        properties.set("sasl.kerberos.principal.to.local.rules", RULES);
+    }
+}
