@@ -91,6 +91,8 @@ codes! {
     ControlPlaneListener = "CONTROL_PLANE_LISTENER", Blocker;
     /// The controllers' configuration has another protocol for a listener than the brokers.
     ListenerMismatch = "LISTENER_MISMATCH", Blocker;
+    /// Brokers authenticate to each other, and the controllers' own listener would let any client in.
+    ControllerListenerOpen = "CONTROLLER_LISTENER_OPEN", Blocker;
     /// A broker does not let the controllers see its settings.
     DescribeDenied = "DESCRIBE_DENIED", Blocker;
     /// The metadata version with which the migration is to begin does not fit the brokers.

@@ -120,7 +120,7 @@ mod tests {
         for (what, racks, partitions, ready, at_most, min_in_sync, expected) in rows {
             let image = image(partitions);
             // Brokers 0, 2 and 4 are in rack `a`, the others in `b`.
-            let rack = |id: i32| racks.then(|| if id % 2 == 0 { "a" } else { "b" });
+            let rack = |id: i32| racks.then_some(if id % 2 == 0 { "a" } else { "b" });
             let chosen = together(&image, rack, &MinInSync::of(&image, Some(min_in_sync)), ready, at_most);
             assert_eq!(chosen, expected, "{what}");
         }

@@ -259,9 +259,12 @@ impl BrokersArgs {
         }
         let open = self.security(file)?;
         Err(Failure::usage(format!("any client that reaches the listener {own} could use it without a login"))
-.why(format!("brokers authenticate at {theirs}, but the controllers' file sets no security for {own}"))
-.next("give it SASL, with passwords as in docs/crossing.md, or with Kerberos as in docs/secured.md")
-.next(format!("or, if only brokers and controllers can reach that port, write {own}:{open} into listener.security.protocol.map")))
+            .why(format!("brokers authenticate at {theirs}, but the controllers' file sets no security for {own}"))
+            .next("give it SASL, with passwords as in docs/crossing.md, or with Kerberos as in docs/secured.md")
+            .next(format!(
+                "or, if only brokers and controllers can reach that port, write {own}:{open} into \
+                 listener.security.protocol.map"
+            )))
     }
 
     fn listener_security(&self, file: &ZooKeeperArgs, host: &str) -> Result<ListenerSecurity, Failure> {

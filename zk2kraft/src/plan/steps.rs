@@ -57,7 +57,7 @@ impl Known {
         ];
         if self.is_secured() {
             accounts.push(
-                "a login of the controllers at the brokers (`--broker-client-config`), among their `super.users`",
+                "a login of the controllers at the brokers (`--broker-client-config`), among their `super.users`; with Kerberos a keytab for each",
             );
             accounts.push("a certificate for each controller, which brokers and clients trust");
         }

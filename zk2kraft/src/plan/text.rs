@@ -2,9 +2,12 @@
 
 use super::{HALF_WAY, Need, Restart, Runbook, State, Step, When};
 
+/// When steps are due, their heading, and the steps with their numbers.
+type Part<'a> = (When, String, Vec<(usize, &'a Step)>);
+
 impl Runbook {
     /// The steps with their numbers, under a heading for each time at which they are due.
-    pub(crate) fn parts(&self) -> [(When, String, Vec<(usize, &Step)>); 3] {
+    pub(crate) fn parts(&self) -> [Part<'_>; 3] {
         let headings =
             [(When::Before, "Days before"), (When::Night, "The night"), (When::Afterwards, "When you are sure")];
         headings.map(|(when, heading)| {

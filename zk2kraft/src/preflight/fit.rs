@@ -52,6 +52,18 @@ impl Plan {
         said.unwrap_or(SecurityProtocol::PLAINTEXT)
     }
 
+    /// `migrate` refuses to start if its own listener is less secure than the one between brokers by an oversight.
+    fn left_open(&self, between_brokers: &str) -> Option<Finding> {
+        let has_login = self.protocol_at(between_brokers).sasl || self.controllers.file.has_mtls_at(between_brokers);
+        let is_chosen = matches!(SecurityProtocol::in_map(self.protocol_map.as_deref(), "CONTROLLER"), Ok(Some(_)));
+        let cause =
+            format!("brokers authenticate at {between_brokers}, but the controllers' file sets no security for it");
+        let remedy = "add CONTROLLER to listener.security.protocol.map: with SASL as in docs/crossing.md, with SSL and \
+                      --broker-listener-ca, or with PLAINTEXT if only brokers and controllers can reach that port";
+        let listener = Thing::Other("listener CONTROLLER".to_owned());
+        (has_login && !is_chosen).then(|| Finding::new(Code::ControllerListenerOpen, listener, cause, remedy))
+    }
+
     /// The controllers' settings to compare with this broker's, if they listen where it looks for them.
     fn beside(&self, broker: &BrokerSettings) -> ControllerSettings {
         let inter_broker_listener = self.inter_broker_listener.clone();
@@ -131,7 +143,9 @@ pub(super) fn settings(described: &Described, configs: &[(String, BrokerConfig)]
     let is_live = |config: &BrokerConfig| config.id().is_some_and(|id| described.settings.contains_key(&id));
     let files = configs.iter().filter(|(_, config)| !is_live(config));
     let files = files.map(|(file, config)| (whose(file, config), BrokerSettings::of(config.all())));
-    let judged = live.chain(files).flat_map(|(thing, settings)| {
+    let known: Vec<_> = live.chain(files).collect();
+    let between = plan.inter_broker_listener.clone().or_else(|| Some(known.first()?.1.inter_broker_listener()));
+    let judged = known.into_iter().flat_map(|(thing, settings)| {
         objections(&settings, &plan.beside(&settings)).into_iter().map(move |it| (thing.clone(), it))
     });
     let denied = described.denied.iter().map(|(id, it)| (Thing::from(*id), it.clone()));
@@ -147,7 +161,10 @@ pub(super) fn settings(described: &Described, configs: &[(String, BrokerConfig)]
         let remedy = "name the brokers' files with --broker-config, or set with --broker-client-config how to connect, because `go` asks too, and may refuse";
         Finding::new(Code::BrokerNotAsked, *id, cause, remedy)
     });
-    unfit.chain(not_asked).collect()
+    unfit
+        .chain(not_asked)
+        .chain(plan.left_open(between.as_deref().unwrap_or(SecurityProtocol::PLAINTEXT.name())))
+        .collect()
 }
 
 /// A configuration file, as something of its broker if the file has the id.

@@ -315,6 +315,11 @@ async fn a_broker_that_go_refuses_is_a_blocker_by_its_file_and_by_its_own_word()
         let found = judge(&cluster, &[], &Plan { protocol_map, inter_broker_listener, ..Plan::default() });
         assert_eq!(codes(&found).contains(&Code::ListenerMismatch), mismatch, "{listener} {map}: {found:#?}");
     }
+    for (map, is_open) in [("IN:SASL_SSL", true), ("IN:SASL_SSL,CONTROLLER:PLAINTEXT", false), ("IN:SSL", false)] {
+        let (protocol_map, inter_broker_listener) = (Some(map.to_owned()), Some("IN".to_owned()));
+        let found = judge(&cluster, &[], &Plan { protocol_map, inter_broker_listener, ..Plan::default() });
+        assert_eq!(codes(&found).contains(&Code::ControllerListenerOpen), is_open, "{map}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -356,6 +361,9 @@ mod on_files {
             format!("{login}\n{authorizer}\n"),
             format!("{login}\n{authorizer}\nzookeeper.set.acl=true\n"),
             format!(
+                "{authorizer}\nlistener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT\n"
+            ),
+            format!(
                 "{authorizer}\nlistener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,\
                  CONTROLLER:PLAINTEXT\n"
             ),
@@ -376,7 +384,8 @@ mod on_files {
                 one_restart: Some("3000@c:2".parse().unwrap()),
                 ..BrokersArgs::default()
             };
-            let agreed = controllers.serve(NodeId(3000), None, &file).unwrap().unwrap().agreed;
+            let started = controllers.serve(NodeId(3000), None, &file).ok().flatten();
+            let (does_not_start, agreed) = (started.is_none(), started.map(|it| it.agreed).unwrap_or_default());
             for path in &captured {
                 let backup = Backup::parse(&std::fs::read_to_string(path).unwrap()).unwrap();
                 let connector = Arc::new(FakeZooKeeper::holding(&backup).connector().as_superuser());
@@ -391,7 +400,7 @@ mod on_files {
                 for settings in described {
                     let broker = settings.map(|it| BrokerSettings::of(BrokerConfig::parse(it).unwrap().all()));
                     let unfit = broker.as_ref().is_some_and(|broker| !objections(broker, &agreed).is_empty());
-                    let is_refused = kept_out || unfit;
+                    let is_refused = does_not_start || kept_out || unfit;
                     cluster.described.settings = broker.map(|broker| (NodeId(0), broker)).into_iter().collect();
                     let found = judge(&cluster, &[], &plan);
                     let passes = found.iter().all(|it| it.severity != Severity::Blocker);
