@@ -12,7 +12,10 @@
 //! need not authenticate to a controller |
 //! | `ssl.client.auth` at a listener without SASL, and the controllers ask for no certificates there | a client
 //! certificate can't be passed on, so the broker is refused |
-//! | a SASL mechanism between brokers that is not Kafka's own | a controller can't determine the authenticated user |
+//! | `listener.name.NAME.ssl.client.auth` at a listener with SASL, and the controllers ask for no certificates there | a
+//! password alone would be enough at a controller |
+//! | a SASL mechanism between brokers, or a `principal.builder.class`, that is not Kafka's own | a controller can't
+//! determine the authenticated user |
 //! | Kerberos at a listener, and the controllers have no keytab there, or other rules for names | brokers and clients
 //! are refused, or are taken for other users |
 //! | an authorizer with its own rules, or any authorizer if the controllers have none | a controller lets clients do
@@ -29,7 +32,7 @@ use std::fmt;
 use kafka_config::SecurityProtocol;
 
 use super::sasl::{OAUTHBEARER, SaslMechanism};
-use crate::kerberos::GSSAPI;
+use crate::kerberos::{GSSAPI, KerberosService};
 
 const PROTOCOL_VERSION: &str = "inter.broker.protocol.version";
 const CONTROL_PLANE: &str = "control.plane.listener.name";
@@ -50,6 +53,9 @@ const SET_ACL: &str = "zookeeper.set.acl";
 /// Confluent Server's default for new topics.
 const TIERED: &str = "confluent.tier.enable";
 const MIN_IN_SYNC: &str = "min.insync.replicas";
+
+const MIGRATION_MODE: &str =
+    "leave out --one-restart, and restart each broker into migration mode first: see docs/migration-mode.md";
 
 /// The settings that decide whether a broker can be taken over, and later restarted.
 const LOOKED_AT: [&str; 16] = [
@@ -82,8 +88,9 @@ pub struct BrokerSettings(BTreeMap<String, String>);
 impl BrokerSettings {
     /// Picks the relevant ones from all settings of a broker. The others, passwords among them, are not kept.
     pub fn of<'a>(all: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        let of_listener = [CLIENT_AUTH, PRINCIPAL_RULES, MECHANISMS, KERBEROS_RULES, KERBEROS_SERVICE]
-            .map(|setting| format!(".{setting}"));
+        let of_listener =
+            [CLIENT_AUTH, PRINCIPAL_RULES, PRINCIPAL_BUILDER, MECHANISMS, KERBEROS_RULES, KERBEROS_SERVICE]
+                .map(|setting| format!(".{setting}"));
         let matters = |key: &str| {
             LOOKED_AT.contains(&key)
                 || (key.starts_with("listener.name.") && of_listener.iter().any(|setting| key.ends_with(setting)))
@@ -125,7 +132,12 @@ impl BrokerSettings {
 
     /// A setting for the listener with this name, or for all.
     fn at(&self, listener: &str, setting: &str) -> Option<&str> {
-        self.get(&format!("listener.name.{}.{setting}", listener.to_lowercase())).or_else(|| self.get(setting))
+        self.get(&key_at(listener, setting)).or_else(|| self.get(setting))
+    }
+
+    /// `ssl.client.auth` at a listener with SASL, in lower case. Only the listener's own key counts there (KIP-684).
+    fn certificates_beside_sasl(&self, listener: &str) -> String {
+        self.get(&key_at(listener, CLIENT_AUTH)).unwrap_or("none").to_lowercase()
     }
 
     /// How clients authenticate with mTLS at the listener with this name: `ssl.client.auth`, and the rules for the names
@@ -138,6 +150,11 @@ impl BrokerSettings {
     }
 }
 
+/// The key of a setting for the listener with this name alone.
+fn key_at(listener: &str, setting: &str) -> String {
+    format!("listener.name.{}.{setting}", listener.to_lowercase())
+}
+
 /// The controllers' own settings that brokers must agree with.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ControllerSettings {
@@ -146,8 +163,10 @@ pub struct ControllerSettings {
     /// The protocols of the controllers' listeners that stand in for the brokers', by name in upper case: that one, and
     /// those for clients. Empty if there are none.
     pub listeners: BTreeMap<String, SecurityProtocol>,
-    /// The listeners for which their file has a keytab, by name in upper case, each with the first part of its principal.
-    pub kerberos: BTreeMap<String, String>,
+    /// The name of their own listener, for brokers in KRaft mode, in upper case.
+    pub own_listener: String,
+    /// The listeners for which their file has a keytab, by name in upper case.
+    pub kerberos: BTreeMap<String, KerberosService>,
     /// Their configuration file.
     pub file: BrokerSettings,
     /// Whether `authorizer.class.name` is set, even if it is empty.
@@ -169,7 +188,9 @@ pub enum Unfit {
     OtherProtocol,
     /// Brokers or clients authenticate with mTLS only.
     CertificatesAlone,
-    /// Brokers authenticate with a mechanism that controllers can't follow.
+    /// Its clients need a certificate in addition to SASL, and those of the controllers would not, or the reverse.
+    CertificatesBesideSasl,
+    /// Brokers authenticate with a mechanism, or users get their names from a class, that controllers can't follow.
     LoginUnknown,
     /// The controllers would not check Kerberos tickets as it does.
     OtherKerberos,
@@ -211,13 +232,14 @@ impl fmt::Display for Objection {
 type Rule = fn(&BrokerSettings, &ControllerSettings) -> Option<(String, String)>;
 
 /// A rule for each row.
-const TABLE: [(Unfit, Rule); 11] = [
+const TABLE: [(Unfit, Rule); 12] = [
     (Unfit::ProtocolTooOld, protocol_too_old),
     (Unfit::ControlPlaneListener, control_plane_listener),
     (Unfit::OtherListener, other_listener),
     (Unfit::OtherProtocol, other_protocol),
     (Unfit::CertificatesAlone, certificates_alone),
-    (Unfit::LoginUnknown, login_unknown),
+    (Unfit::CertificatesBesideSasl, certificates_beside_sasl),
+    (Unfit::LoginUnknown, |broker, ours| mechanism_unknown(broker).or_else(|| builder_unknown(broker, ours))),
     (Unfit::OtherKerberos, kerberos::differs),
     (Unfit::AuthorizerUnknown, authorizer_unknown),
     (Unfit::AuthorizerMissing, authorizer_missing),
@@ -287,15 +309,7 @@ pub fn contradicted(listener: &str, ours: SecurityProtocol, theirs: SecurityProt
 /// At the listener between brokers a controller can check certificates itself, if it does so as the brokers do.
 fn certificates_alone(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
     let between = broker.inter_broker_listener();
-    let builder = broker.get(PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER);
     match (broker.certificates(&between), controllers.file.certificates(&between)) {
-        (Some(_), _) if let Some(class) = builder => {
-            let cause = format!(
-                "{PRINCIPAL_BUILDER} is {class}, so a controller can't name the users of certificates in the same way"
-            );
-            let remedy = "leave out --one-restart, and restart each broker into migration mode first: see docs/migration-mode.md";
-            return Some((cause, remedy.to_owned()));
-        }
         (Some((auth, rules)), ours) if ours != Some((auth.clone(), rules)) => {
             let settings = format!("{CLIENT_AUTH}={auth} and {PRINCIPAL_RULES}={rules}");
             let cause = format!(
@@ -309,10 +323,8 @@ fn certificates_alone(broker: &BrokerSettings, controllers: &ControllerSettings)
         (None, Some((auth, _))) if broker.protocol_of(&between).is_some_and(|it| it.tls && !it.sasl) => {
             let cause =
                 format!("listener {between} asks for no certificates, but the controllers have {CLIENT_AUTH}={auth}");
-            let remedy = format!(
-                "write listener.name.{}.{CLIENT_AUTH}=none into the controllers' configuration file",
-                between.to_lowercase()
-            );
+            let remedy =
+                format!("write {}=none into the controllers' configuration file", key_at(&between, CLIENT_AUTH));
             return Some((cause, remedy));
         }
         _ => {}
@@ -321,25 +333,49 @@ fn certificates_alone(broker: &BrokerSettings, controllers: &ControllerSettings)
     let cause = format!(
         "listener {listener} authenticates clients with mTLS only ({CLIENT_AUTH}), and a controller can't pass certificates on"
     );
-    let remedy = format!("leave out --client-listener {listener}, and restart the first broker right after `go`");
-    Some((cause, remedy))
+    Some((cause, without_clients_of(listener)))
 }
 
-fn login_unknown(broker: &BrokerSettings, _: &ControllerSettings) -> Option<(String, String)> {
+/// A controller shows its own certificate to the broker that checks a client's SASL login, so it must check the client's.
+fn certificates_beside_sasl(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
+    let has_both = |it: &&String| broker.protocol_of(it) == Some(SecurityProtocol { tls: true, sasl: true });
+    controllers.listeners.keys().filter(has_both).find_map(|listener| {
+        let [theirs, ours] = [broker, &controllers.file].map(|it| it.certificates_beside_sasl(listener));
+        (theirs != ours).then(|| {
+            let cause =
+                format!("listener {listener} has {CLIENT_AUTH}={theirs} beside SASL, but the controllers have {ours}");
+            let authorities =
+                if theirs == "none" { "" } else { ", and name its clients' authorities in --broker-listener-ca" };
+            let key = key_at(listener, CLIENT_AUTH);
+            (cause, format!("write {key}={theirs} into the controllers' configuration file{authorities}"))
+        })
+    })
+}
+
+fn mechanism_unknown(broker: &BrokerSettings) -> Option<(String, String)> {
     broker.protocol_of(&broker.inter_broker_listener()).filter(|protocol| protocol.sasl)?;
-    let builder = broker.get(PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER);
-    // GSSAPI is Kafka's default.
-    let cause = match broker.get(MECHANISM).unwrap_or(GSSAPI) {
-        OAUTHBEARER => format!(
-            "{PRINCIPAL_BUILDER} is {}, so a controller can't name the users of tokens in the same way",
-            builder?
-        ),
-        known if known == GSSAPI || known.parse::<SaslMechanism>().is_ok() => return None,
-        other => {
-            format!("brokers authenticate to each other with {other} ({MECHANISM}), which a controller can't follow")
-        }
-    };
-    Some((cause, "use migration mode: see docs/migration-mode.md".to_owned()))
+    let is_known = |name: &str| [GSSAPI, OAUTHBEARER].contains(&name) || name.parse::<SaslMechanism>().is_ok();
+    let other = broker.get(MECHANISM).filter(|name| !is_known(name))?;
+    let cause =
+        format!("brokers authenticate to each other with {other} ({MECHANISM}), which a controller can't follow");
+    Some((cause, MIGRATION_MODE.to_owned()))
+}
+
+/// A controller would give the users other names than the broker does, and with them other rights.
+fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
+    let between = broker.inter_broker_listener();
+    let has_login = |it: &&String| broker.protocol_of(it).is_some_and(|it| it.sasl) || broker.has_mtls_at(it);
+    [&between].into_iter().chain(controllers.listeners.keys()).filter(has_login).find_map(|listener| {
+        let class = broker.at(listener, PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER)?;
+        let cause = format!(
+            "{PRINCIPAL_BUILDER} is {class} at listener {listener}, so a controller can't name its users in the same way"
+        );
+        Some((cause, if *listener == between { MIGRATION_MODE.to_owned() } else { without_clients_of(listener) }))
+    })
+}
+
+fn without_clients_of(listener: &str) -> String {
+    format!("leave out --client-listener {listener}, and restart the first broker right after `go`")
 }
 
 fn authorizer_unknown(broker: &BrokerSettings, _: &ControllerSettings) -> Option<(String, String)> {
@@ -413,6 +449,9 @@ mod tests {
         let mutual = ControllerSettings { file, ..tls.clone() };
         let file = BrokerSettings::of([(SET_ACL, "true")]);
         let guarded = ControllerSettings { file, says_who_judges: true, ..plain.clone() };
+        let sasl_ssl = controllers(&[("IN", SecurityProtocol { tls: true, sasl: true })]);
+        let file = BrokerSettings::of([("listener.name.in.ssl.client.auth", "REQUIRED")]);
+        let both = ControllerSettings { file, ..sasl_ssl.clone() };
         let [own, acl] = KNOWN_AUTHORIZERS;
         let rows: &[(&str, Settings<'_>, &ControllerSettings, Expected)] = &[
             ("PLAINTEXT", &[], &plain, &[]),
@@ -457,7 +496,35 @@ mod tests {
                 "SSL",
                 &[(CLIENT_AUTH, "required"), (PRINCIPAL_BUILDER, "a.Own")],
                 &mutual,
-                &[(Unfit::CertificatesAlone, "migration-mode.md")],
+                &[(Unfit::LoginUnknown, "migration-mode.md")],
+            ),
+            (
+                "SASL_PLAINTEXT",
+                &[(MECHANISM, "PLAIN"), ("listener.name.in.principal.builder.class", "a.Own")],
+                &sasl,
+                &[(Unfit::LoginUnknown, "a.Own")],
+            ),
+            ("SASL_PLAINTEXT", &[(MECHANISM, "PLAIN"), (PRINCIPAL_BUILDER, DEFAULT_BUILDER)], &sasl, &[]),
+            (
+                "SASL_PLAINTEXT",
+                &[(MECHANISM, "PLAIN"), ("listener.name.out.principal.builder.class", "a.Own")],
+                &sasl,
+                &[],
+            ),
+            ("PLAINTEXT", &[(PRINCIPAL_BUILDER, "a.Own")], &plain, &[]),
+            ("SASL_SSL", &[(MECHANISM, "PLAIN"), (CLIENT_AUTH, "required")], &sasl_ssl, &[]),
+            (
+                "SASL_SSL",
+                &[(MECHANISM, "PLAIN"), ("listener.name.in.ssl.client.auth", "required")],
+                &sasl_ssl,
+                &[(Unfit::CertificatesBesideSasl, "write listener.name.in.ssl.client.auth=required")],
+            ),
+            ("SASL_SSL", &[(MECHANISM, "PLAIN"), ("listener.name.in.ssl.client.auth", "required")], &both, &[]),
+            (
+                "SASL_SSL",
+                &[(MECHANISM, "PLAIN")],
+                &both,
+                &[(Unfit::CertificatesBesideSasl, "write listener.name.in.ssl.client.auth=none")],
             ),
             ("SSL", &[(CLIENT_AUTH, "required"), ("listener.name.in.ssl.client.auth", "none")], &tls, &[]),
             (
@@ -502,6 +569,7 @@ mod tests {
             (BETWEEN_BROKERS, "other"),
             (PROTOCOL_MAP, "OTHER:SASL_SSL,IN:SASL_SSL,OUT:SSL"),
             (CLIENT_AUTH, "required"),
+            ("listener.name.in.ssl.client.auth", "required"),
             (MECHANISM, "OWN"),
             (MECHANISMS, "OWN,GSSAPI"),
             (AUTHORIZER, "a.Own"),

@@ -21,6 +21,10 @@ impl Acceptor {
         match *self {}
     }
 
+    pub(crate) fn try_own_ticket(&self) -> Result<(), Trouble> {
+        match *self {}
+    }
+
     pub(crate) fn accept(&self, _: &[u8], _: SystemTime) -> Result<(Vec<Vec<u8>>, &Self), String> {
         match *self {}
     }

@@ -1,6 +1,5 @@
 //! Whether a client's ticket is accepted (RFC 4120, 3.2.3), and whose it is.
 
-use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -9,13 +8,14 @@ use rskrb5::ap_req::{ap_options_to_bits, decode_ap_req, decrypt_ap_req_authentic
 use rskrb5::client::{self, AP_REQ_AUTHENTICATOR_USAGE};
 use rskrb5::keytab::EncryptionKey;
 use rskrb5::spnego::{GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, Krb5MechToken};
-use sha2::{Digest as _, Sha256};
 
-use super::KerberosService;
 use super::keys::{AES, Keys, NAME_TYPE, shown};
 use super::names::NameRules;
+use super::replay::ReplayCache;
 use super::wrap::Context;
+use super::{KerberosService, kdc};
 use crate::Principal;
+use crate::channel::Trouble;
 
 /// The option with which a client asks the server to prove its identity too (RFC 4120, 5.5.1).
 pub(super) const MUTUAL_REQUIRED: u32 = 0x2000_0000;
@@ -29,12 +29,9 @@ const FOR_GSS_API: i32 = 0x8003;
 /// Active Directory's tickets, which list a user's groups, are the largest, and stay below this.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
-/// The most authenticators that are remembered: 3,000 logins a second for five minutes.
-const SEEN_MAX: usize = 1_000_000;
-
-/// The digests of the authenticators that were accepted, by the second until which they are valid. All listeners share
-/// them, because they have the same principal: a login that was recorded at one would be valid at the others.
-static SEEN: Mutex<BTreeSet<(i64, [u8; 32])>> = Mutex::new(BTreeSet::new());
+/// All listeners share it, because they have the same principal: a login that was recorded at one would be valid at the
+/// others.
+static REPLAYS: Mutex<ReplayCache> = Mutex::new(ReplayCache::new());
 
 /// The server's side of logins.
 #[derive(Debug)]
@@ -67,6 +64,16 @@ impl Acceptor {
         self.user(&self.keys.principal)
     }
 
+    /// Gets a ticket for this service, as a client would, and opens it. This blocks.
+    pub(crate) fn try_own_ticket(&self) -> Result<(), Trouble> {
+        self.opens(&kdc::ticket(&self.keys, self.keys.principal.clone())?.ticket)
+    }
+
+    pub(super) fn opens(&self, ticket: &[u8]) -> Result<(), Trouble> {
+        let ticket = rskrb5::ticket::decode_ticket(ticket).map_err(|error| error.to_string());
+        ticket.and_then(|ticket| self.opened(&ticket)).map(drop).map_err(Trouble::Refused)
+    }
+
     fn user(&self, principal: &client::Principal) -> Result<Principal, String> {
         self.rules.name_of(&principal.components, &principal.realm).map(Principal::user).ok_or_else(|| {
             format!("none of sasl.kerberos.principal.to.local.rules gives {:?} a name", shown(principal))
@@ -86,8 +93,12 @@ impl Acceptor {
         let now = now.duration_since(UNIX_EPOCH).map_or(0, seconds);
         let skew = seconds(self.keys.config.libdefaults.clockskew);
         judge(&ticket, &authenticator, now, skew)?;
-        let user = self.user(&principal(&ticket.cname, &ticket.crealm)?)?;
-        remember(&request.authenticator.cipher, authenticator.ctime.0.timestamp().saturating_add(skew), now)?;
+        let client = principal(&ticket.cname, &ticket.crealm)?;
+        let user = self.user(&client)?;
+        let valid_until = authenticator.ctime.0.timestamp().saturating_add(skew);
+        let mut replays = REPLAYS.lock().unwrap_or_else(PoisonError::into_inner);
+        replays.remember(&shown(&client), &request.authenticator.cipher, valid_until, now)?;
+        drop(replays);
 
         let Authenticator { ctime, cusec, subkey, seq_number, .. } = authenticator;
         // Without a reply the client expects its own sequence number back, so it serves for both cases.
@@ -140,19 +151,6 @@ fn judge(ticket: &EncTicketPart, authenticator: &Authenticator, now: i64, skew: 
     } else {
         Ok(())
     }
-}
-
-/// Refuses an authenticator that was used before.
-fn remember(encrypted: &[u8], valid_until: i64, now: i64) -> Result<(), &'static str> {
-    let mut seen = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
-    // Entries stay a minute longer, because another thread may have read the clock before this one.
-    while seen.first().is_some_and(|(valid_until, _)| *valid_until < now - 60) {
-        seen.pop_first();
-    }
-    if seen.len() >= SEEN_MAX {
-        return Err("there were too many logins in the last minutes to recognize a replay");
-    }
-    if seen.insert((valid_until, Sha256::digest(encrypted).into())) { Ok(()) } else { Err("the message is a replay") }
 }
 
 fn principal(name: &PrincipalName, realm: &Realm) -> Result<client::Principal, &'static str> {

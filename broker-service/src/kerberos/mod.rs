@@ -15,6 +15,8 @@ mod kdc;
 mod keys;
 #[cfg(feature = "kerberos")]
 mod names;
+#[cfg(feature = "kerberos")]
+mod replay;
 #[cfg(test)]
 #[cfg(feature = "kerberos")]
 mod tests;
@@ -29,6 +31,7 @@ pub(crate) use self::absent::{Acceptor, Initiator};
 #[cfg(feature = "kerberos")]
 pub(crate) use self::{accept::Acceptor, initiate::Initiator};
 use crate::Principal;
+use crate::channel::Trouble;
 
 /// Kafka's name of the mechanism.
 pub const GSSAPI: &str = "GSSAPI";
@@ -74,5 +77,18 @@ impl KerberosService {
     /// A file or a rule can't be used, or no rule applies.
     pub fn own_user(&self) -> Result<Principal, String> {
         Acceptor::new(self)?.own_user()
+    }
+
+    /// Whether the tickets that the KDC issues for this service can be opened with its keytab. They can't if the keytab is
+    /// out of date, for example, or if Active Directory encrypts them with RC4. This blocks while it asks the KDC.
+    ///
+    /// # Errors
+    /// The outer one: the KDC could not be asked, so it is unknown. The inner one: why they can't.
+    pub fn try_own_ticket(&self) -> Result<Result<(), String>, String> {
+        match Acceptor::new(self)?.try_own_ticket() {
+            Ok(()) => Ok(Ok(())),
+            Err(Trouble::Refused(why)) => Ok(Err(why)),
+            Err(Trouble::Passing(why)) => Err(why),
+        }
     }
 }

@@ -247,6 +247,16 @@ fn a_controller_believes_only_the_reply_to_its_own_login() {
 }
 
 #[test]
+fn a_service_finds_out_whether_it_can_open_its_own_tickets() {
+    let (service, _folder) = service();
+    let acceptor = Acceptor::new(&service).unwrap();
+    assert_eq!(acceptor.opens(&session().ticket), Ok(()));
+    write_keytab(&service, &[("kafka/one.a.com", 9)]);
+    assert!(matches!(acceptor.opens(&session().ticket), Err(Trouble::Refused(why)) if why.contains("key version 1")));
+    assert!(service.try_own_ticket().unwrap_err().contains("names no KDC"), "without a KDC it is unknown");
+}
+
+#[test]
 fn a_ticket_is_replaced_before_it_expires() {
     let good = [0, 79, 80, 101].map(|seconds| is_good(&session(), UNIX_EPOCH + Duration::from_secs(seconds)));
     assert_eq!(good, [true, true, false, false]);

@@ -49,15 +49,15 @@ pub(super) fn service(file: &Properties, listener: &str) -> Result<Option<Kerber
     Ok(Some(KerberosService { login, rules }))
 }
 
-/// The listeners for which a file has a keytab, by name in upper case, each with the first part of its principal.
-pub fn kerberos_listeners(file: &Properties) -> BTreeMap<String, String> {
+/// The listeners for which a file has a keytab, by name in upper case.
+pub fn kerberos_listeners(file: &Properties) -> BTreeMap<String, KerberosService> {
     let mut all = BTreeMap::new();
     for listener in
         file.keys().filter_map(|key| key.strip_prefix("listener.name.")?.strip_suffix(".gssapi.sasl.jaas.config"))
     {
         // Login modules of listeners that the controllers don't have need not be usable, as in a broker's own file.
         if let Ok(Some(service)) = service(file, listener) {
-            all.insert(listener.to_uppercase(), service.name().to_owned());
+            all.insert(listener.to_uppercase(), service);
         }
     }
     all

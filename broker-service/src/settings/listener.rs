@@ -24,6 +24,8 @@ pub struct BrokersListener {
     pub protocol: Option<SecurityProtocol>,
     /// Whether clients authenticate with mTLS there: `ssl.client.auth`, without SASL.
     pub by_certificate: bool,
+    /// Whether clients are asked for a certificate, instead of SASL or in addition to it.
+    pub asks_for_certificates: bool,
     /// Whether clients may leave out the certificate.
     pub is_optional: bool,
     /// How it accepts Kerberos tickets, if it does.
@@ -42,11 +44,21 @@ impl BrokersListener {
     /// As [`ListenerSettings::read`].
     pub fn read(properties: &Properties, listener: &str) -> Result<Self, String> {
         let protocol = protocol_of(properties, listener)?;
-        let auth = properties.at_listener(listener, "ssl.client.auth").unwrap_or("none").trim();
-        let ssl = SecurityProtocol { tls: true, sasl: false };
-        let by_certificate = protocol == Some(ssl) && !auth.eq_ignore_ascii_case("none");
-        let kerberos = kerberos::service(properties, listener)?.filter(|_| protocol.is_some_and(|it| it.sasl));
-        Ok(Self { protocol, by_certificate, kerberos, is_optional: auth.eq_ignore_ascii_case("requested") })
+        let SecurityProtocol { tls, sasl } = protocol.unwrap_or(SecurityProtocol::PLAINTEXT);
+        // Beside SASL only the listener's own key counts (KIP-684).
+        let auth = match sasl {
+            true => properties.get(&format!("listener.name.{}.ssl.client.auth", listener.to_lowercase())),
+            false => properties.at_listener(listener, "ssl.client.auth"),
+        };
+        let auth = auth.unwrap_or("none").trim().to_lowercase();
+        let asks_for_certificates = tls && auth != "none";
+        Ok(Self {
+            protocol,
+            by_certificate: asks_for_certificates && !sasl,
+            asks_for_certificates,
+            is_optional: auth == "requested",
+            kerberos: kerberos::service(properties, listener)?.filter(|_| sasl),
+        })
     }
 }
 

@@ -60,7 +60,7 @@ pub(super) struct PendingRequest<'a> {
     pub(super) heading: Heading,
     pub(super) request: Request,
     /// Held until the response is ready, if the request is large.
-    room: Option<SemaphorePermit<'a>>,
+    pub(super) room: Option<SemaphorePermit<'a>>,
 }
 
 impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 use super::api::{Request, Response};
-use super::connection::{Caller, Exchange, Service};
+use super::connection::{Caller, Exchange, PendingRequest, Service};
 use crate::Secret;
 use crate::convert::text;
 use crate::error::KafkaError;
@@ -95,14 +95,15 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
 ) -> Result<Option<Principal>, String> {
     let talking = async {
         let mut agreed = false;
-        while let Some(asked) = exchange.next().await? {
-            let heading = asked.heading;
-            let answer = match &asked.request {
-                Request::ApiVersions(_) => service.answer(stranger, asked.request, heading.version).await,
+        while let Some(PendingRequest { heading, request, room }) = exchange.next().await? {
+            let answer = match &request {
+                Request::ApiVersions(_) => service.answer(stranger, request, heading.version).await,
                 Request::SaslHandshake(wanted) if !agreed => {
                     let mechanism = if matches!(login, OwnLogin::Plain(_)) { PLAIN } else { GSSAPI };
                     agreed = *wanted.mechanism == *mechanism;
                     if agreed && let OwnLogin::Kerberos(acceptor) = login {
+                        // A stranger must not keep the room for large requests while the login waits for it.
+                        drop(room);
                         return super::gssapi::log_in(exchange, &heading, acceptor).await.map(Some);
                     }
                     let code = if agreed { 0 } else { KafkaError::UnsupportedSaslMechanism.code() };

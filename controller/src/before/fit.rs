@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::failure::{Failure, unread};
+use crate::failure::{Failure, blocking, unread};
 use crate::finding::{Code, Finding, Thing, refuse};
 
 /// The head of the refusal.
@@ -79,8 +79,28 @@ pub fn lists(lists: &AccessLists, secure_acls: bool) -> Vec<Finding> {
     locked.chain(owned).collect()
 }
 
-/// Refuses a controller that would use another protocol than the brokers at their listeners, could not write every
-/// znode, or would leave its own znodes open where the brokers' are protected. Reads only.
+/// Finds listeners that could not open their clients' Kerberos tickets. A controller that does not lead gets its first
+/// ticket at a failover, when it is too late to find that out.
+async fn tickets(agreed: &ControllerSettings) -> Result<Vec<Finding>, Failure> {
+    let mut found = Vec::new();
+    let is_ours = |name: &String| *name == agreed.own_listener || agreed.listeners.contains_key(name);
+    for (name, service) in agreed.kerberos.clone().into_iter().filter(|(name, _)| is_ours(name)) {
+        match blocking("the KDC was not asked", move || Ok(service.try_own_ticket())).await? {
+            Ok(Ok(())) => {}
+            Ok(Err(why)) => {
+                let cause = format!("the Kerberos tickets of its clients would be refused: {why}");
+                let remedy = "enable AES for the principal (in Active Directory: msDS-SupportedEncryptionTypes), and \
+                              export its keytab again";
+                found.push(Finding::new(Code::BrokerLogin, Thing::Other(format!("listener {name}")), cause, remedy));
+            }
+            Err(why) => tracing::warn!("the keytab of listener {name} was not tried: {why}"),
+        }
+    }
+    Ok(found)
+}
+
+/// Refuses a controller that would use another protocol than the brokers at their listeners, could not open their Kerberos
+/// tickets, could not write every znode, or would leave its own znodes open where the brokers' are protected. Reads only.
 ///
 /// # Errors
 /// Blocked, with every reason; or ZooKeeper can't be read.
@@ -98,6 +118,7 @@ pub async fn check_fit(
             let access = AccessLists::of_containers(connector.as_ref(), &settings.client).await.map_err(unread)?;
             let mut found = listeners(registered(&brokers), &agreed.listeners);
             found.extend(lists(&access, settings.secure_acls));
+            found.extend(tickets(agreed).await?);
             found
         }
         // ZooKeeper may be gone by now, but the log has the brokers.

@@ -83,7 +83,7 @@ codes! {
     AccessDenied = "ACCESS_DENIED", Blocker;
     /// A broker's release can't be taken over as it is.
     BrokerTooOld = "BROKER_TOO_OLD", Blocker;
-    /// Brokers authenticate to each other in a way that the controllers can't forward.
+    /// Brokers or clients authenticate in a way that the controllers can't follow, or would follow less strictly.
     BrokerLogin = "BROKER_LOGIN", Blocker;
     /// Brokers have an authorizer whose rules the controllers don't support.
     AuthorizerUnknown = "AUTHORIZER_UNKNOWN", Blocker;

@@ -53,16 +53,17 @@ impl BrokersArgs {
         quorum: Option<&Voters>,
         file: &ZooKeeperArgs,
     ) -> Result<ListenerAmongBrokers, Failure> {
-        let BrokersListener { protocol, by_certificate, is_optional, kerberos } = file.brokers_listener(listener)?;
+        let BrokersListener { protocol, by_certificate, asks_for_certificates, is_optional, kerberos } =
+            file.brokers_listener(listener)?;
         let protocol = protocol.unwrap_or(SecurityProtocol::PLAINTEXT);
         let for_clients = self.client_listener.iter().any(|clients| clients.listener == listener);
-        let why = || format!("ssl.client.auth asks for certificates at {listener}, which has no SASL");
+        let why = || format!("ssl.client.auth asks for certificates at {listener}");
         if by_certificate && for_clients {
             let what = "clients that authenticate with mTLS can't be served among the brokers";
             let next = "leave out that --client-listener, and restart the first broker right after `go`";
             return Err(Failure::usage(what).why(why()).next(next));
         }
-        let clients = match (by_certificate, self.broker_listener_ca.clone()) {
+        let clients = match (asks_for_certificates, self.broker_listener_ca.clone()) {
             (false, _) => ClientCertificates::NotAsked,
             (true, Some(authorities)) if is_optional => ClientCertificates::Requested(authorities),
             (true, Some(authorities)) => ClientCertificates::Required(authorities),
@@ -147,6 +148,8 @@ mod tests {
             ("X:SSL", &["X=1@a:2,2@b:2"], "--broker-listener-cert"),
             ("X:SSL\nssl.client.auth=required", &["X=1@a:2,2@b:2"], "leave out that --client-listener"),
             ("INSIDE:SSL\nssl.client.auth=required", &[], "--broker-listener-ca"),
+            ("X:SASL_SSL\nlistener.name.x.ssl.client.auth=required", &["X=1@a:2,2@b:2"], "--broker-listener-ca"),
+            ("X:SASL_SSL\nssl.client.auth=required", &["X=1@a:2,2@b:2"], "--broker-listener-cert"),
         ] {
             let told = found(map, clients).unwrap_err();
             assert!(told.contains(why), "{map}, {clients:?}: {told}");

@@ -18,6 +18,9 @@ use metadata_core::id::NodeId;
 
 use super::zookeeper::ZooKeeperArgs;
 
+/// The usual name of the controllers' own listener.
+pub(crate) const CONTROLLER: &str = "CONTROLLER";
+
 /// How brokers are served.
 #[derive(Debug, Clone, Default, Args)]
 pub struct BrokersArgs {
@@ -38,7 +41,7 @@ pub struct BrokersArgs {
     pub broker_voters: Option<Voters>,
 
     /// The brokers' name for that listener: the first of their controller.listener.names
-    #[arg(long, default_value = "CONTROLLER", value_name = "NAME", help_heading = "Brokers")]
+    #[arg(long, default_value = CONTROLLER, value_name = "NAME", help_heading = "Brokers")]
     pub controller_listener_name: String,
 
     /// The listener at which to reach brokers in ZooKeeper mode: their inter.broker.listener.name
@@ -133,7 +136,14 @@ impl BrokersArgs {
         else {
             return Ok(None);
         };
+        let name = &self.controller_listener_name;
         let clients = match (self.broker_listener_client_auth, self.broker_listener_ca.clone()) {
+            (None, None) if file.brokers_listener(name)?.asks_for_certificates => {
+                return Err(Failure::usage(format!("clients without a certificate could use the listener {name}"))
+                    .why("ssl.client.auth in the controllers' file asks for one, but no flag names the authorities")
+                    .next("add --broker-listener-ca FILE, with the authorities that signed the brokers' certificates")
+                    .next("or, if brokers need no certificate there, add --broker-listener-client-auth none"));
+            }
             (Some(ClientAuth::None), _) | (None, None) => ClientCertificates::NotAsked,
             (Some(ClientAuth::Required) | None, Some(authorities)) => ClientCertificates::Required(authorities),
             (Some(ClientAuth::Requested), Some(authorities)) => ClientCertificates::Requested(authorities),
@@ -146,8 +156,8 @@ impl BrokersArgs {
         };
         // Names come from certificates only where clients show them, and have no SASL user.
         let by_certificate = clients != ClientCertificates::NotAsked;
-        let by_certificate = by_certificate && file.listener(&self.controller_listener_name)?.mechanism().is_none();
-        let principal_rules = if by_certificate { file.principal_rules(&self.controller_listener_name)? } else { None };
+        let by_certificate = by_certificate && file.listener(name)?.mechanism().is_none();
+        let principal_rules = if by_certificate { file.principal_rules(name)? } else { None };
         Ok(Some(ListenerFiles { certificate, key, clients, principal_rules }))
     }
 
@@ -234,6 +244,7 @@ impl BrokersArgs {
         let agreed = ControllerSettings {
             inter_broker_listener: inter_broker_listener.clone(),
             listeners: among_brokers.iter().flat_map(protocols).collect(),
+            own_listener: self.controller_listener_name.to_uppercase(),
             ..file.controller_settings()?
         };
         Ok(Some(ServeBrokers {
@@ -445,6 +456,22 @@ mod tests {
             let refused =
                 args.serve(NodeId(1), None, &file).err().map(|failure| failure.what().contains("without a login"));
             assert_eq!(refused, is_refused.then_some(true), "{map}");
+        }
+    }
+
+    #[test]
+    fn certificates_that_the_file_asks_for_are_not_dropped_in_silence() {
+        let config = tempfile::NamedTempFile::new().unwrap();
+        let text = "listener.security.protocol.map=CONTROLLER:SSL\nlistener.name.controller.ssl.client.auth=required";
+        std::fs::write(&config, text).unwrap();
+        let file = ZooKeeperArgs { zookeeper_config: Some(config.path().to_owned()), ..ZooKeeperArgs::default() };
+        for (more, expected) in [
+            ("", None),
+            ("--broker-listener-ca a", Some(ClientCertificates::Required("a".into()))),
+            ("--broker-listener-client-auth none", Some(ClientCertificates::NotAsked)),
+        ] {
+            let args = parse(&format!("--broker-listener-cert c --broker-listener-key k {more}")).unwrap();
+            assert_eq!(args.listener_files(&file).ok().map(|files| files.unwrap().clients), expected, "{more}");
         }
     }
 

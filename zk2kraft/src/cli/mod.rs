@@ -23,5 +23,5 @@ pub use self::shell::Shell;
 pub use self::shown::{ShownProgress, showing};
 pub use self::zookeeper::{ZooKeeper, ZooKeeperArgs};
 
-pub(crate) use self::brokers::channel_security;
+pub(crate) use self::brokers::{CONTROLLER, channel_security};
 pub(crate) use self::log::{LogFormat, start as start_logging};

@@ -1,10 +1,12 @@
 //! The flags by which a controller finds the others of its quorum.
 
+use std::net::SocketAddr;
+
 use clap::Args;
 use controller::failure::Failure;
 use kafka_config::{Voters, address_of};
 use metadata_core::id::NodeId;
-use store_kraft::PeerOptions;
+use store_kraft::{PeerOptions, PeerSecurity};
 
 /// How a controller connects to the others.
 #[derive(Debug, Clone, Default, Args)]
@@ -34,6 +36,10 @@ pub struct QuorumArgs {
     #[cfg(feature = "tls")]
     #[arg(long, value_name = "FILE", requires = "quorum_authorities", help_heading = "Quorum")]
     pub quorum_key: Option<std::path::PathBuf>,
+
+    /// Connect the controllers without TLS although brokers must log in: only if no other machine can reach that port
+    #[arg(long, help_heading = "Quorum")]
+    pub quorum_plaintext: bool,
 }
 
 impl QuorumArgs {
@@ -57,9 +63,27 @@ impl QuorumArgs {
             (&self.quorum_authorities, &self.quorum_certificate, &self.quorum_key)
         {
             let (authorities, certificate, key) = (authorities.clone(), certificate.clone(), key.clone());
-            peers.security = store_kraft::PeerSecurity::Tls(store_kraft::PeerTls { authorities, certificate, key });
+            peers.security = PeerSecurity::Tls(store_kraft::PeerTls { authorities, certificate, key });
         }
         Ok(Some(peers))
+    }
+
+    /// Refuses to leave the port for the other controllers open to the network. Call it if brokers must log in, because
+    /// their login protects nothing while any client can pose as a controller.
+    ///
+    /// # Errors
+    /// Wrong usage: as [`Self::peers`]; or there is no TLS, and the operator has not asked for that.
+    pub fn check_closed(&self, own: NodeId) -> Result<(), Failure> {
+        let Some(PeerOptions { listen, security, .. }) = self.peers(own)? else { return Ok(()) };
+        let is_local =
+            listen.starts_with("localhost:") || listen.parse().is_ok_and(|it: SocketAddr| it.ip().is_loopback());
+        if is_local || self.quorum_plaintext || !matches!(security, PeerSecurity::Plaintext) {
+            return Ok(());
+        }
+        Err(Failure::usage(format!("any client that reaches {listen} could read the log, and pose as a controller"))
+            .why("brokers must log in at the controllers, but the controllers would not authenticate to each other")
+            .next("add --quorum-certificate FILE, --quorum-key FILE and --quorum-authorities FILE")
+            .next("or, if only the controllers can reach that port, add --quorum-plaintext"))
     }
 }
 
@@ -81,5 +105,31 @@ mod tests {
         assert_eq!(listens(&args(voters(), Some("0.0.0.0:7")), 2).unwrap().as_deref(), Some("0.0.0.0:7"));
         assert_eq!(listens(&args(None, Some("c:3")), 3).unwrap().as_deref(), Some("c:3"));
         assert!(listens(&args(voters(), None), 3).unwrap_err().to_string().contains("waits to be added"));
+    }
+
+    #[test]
+    fn a_port_without_tls_is_open_to_other_machines_only_on_purpose() {
+        let at = |listen: &str| QuorumArgs { listen: Some(listen.to_owned()), ..QuorumArgs::default() };
+        for (args, is_allowed) in [
+            (QuorumArgs::default(), true),
+            (at("localhost:1"), true),
+            (at("127.0.0.2:1"), true),
+            (at("[::1]:1"), true),
+            (at("one:1"), false),
+            (at("0.0.0.0:1"), false),
+            (QuorumArgs { quorum_plaintext: true, ..at("one:1") }, true),
+            #[cfg(feature = "tls")]
+            (
+                QuorumArgs {
+                    quorum_authorities: Some("a".into()),
+                    quorum_certificate: Some("c".into()),
+                    quorum_key: Some("k".into()),
+                    ..at("one:1")
+                },
+                true,
+            ),
+        ] {
+            assert_eq!(args.check_closed(NodeId(1)).is_ok(), is_allowed, "{args:?}");
+        }
     }
 }

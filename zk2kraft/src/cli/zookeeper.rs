@@ -150,7 +150,8 @@ impl ZooKeeperArgs {
         let file = self.read_from(|properties| Ok::<_, String>(BrokerSettings::of(properties.iter())))?;
         let says_who_judges = self.serving()?.says_who_judges;
         let kerberos = self.read_from(|properties| Ok::<_, String>(kerberos_listeners(properties)))?;
-        Ok(ControllerSettings { file, kerberos, says_who_judges, ..ControllerSettings::default() })
+        let own_listener = super::CONTROLLER.to_owned();
+        Ok(ControllerSettings { own_listener, file, kerberos, says_who_judges, ..ControllerSettings::default() })
     }
 
     /// Reads some of the settings in the configuration file.

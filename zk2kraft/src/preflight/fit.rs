@@ -18,7 +18,7 @@ use store_zk::ZkBrokerIds;
 use store_zk::access_lists::AccessLists;
 use tokio::task::JoinSet;
 
-use crate::cli::{ZooKeeper, ZooKeeperArgs};
+use crate::cli::{CONTROLLER, ZooKeeper, ZooKeeperArgs};
 
 /// What is known about the planned controllers.
 #[derive(Debug, Clone, Default)]
@@ -55,7 +55,7 @@ impl Plan {
     /// `migrate` refuses to start if its own listener is less secure than the one between brokers by an oversight.
     fn left_open(&self, between_brokers: &str) -> Option<Finding> {
         let has_login = self.protocol_at(between_brokers).sasl || self.controllers.file.has_mtls_at(between_brokers);
-        let is_chosen = matches!(SecurityProtocol::in_map(self.protocol_map.as_deref(), "CONTROLLER"), Ok(Some(_)));
+        let is_chosen = matches!(SecurityProtocol::in_map(self.protocol_map.as_deref(), CONTROLLER), Ok(Some(_)));
         let cause =
             format!("brokers authenticate at {between_brokers}, but the controllers' file sets no security for it");
         let remedy = "add CONTROLLER to listener.security.protocol.map: with SASL as in docs/crossing.md, with SSL and \
@@ -195,7 +195,9 @@ fn code(unfit: Unfit) -> Code {
         Unfit::ProtocolTooOld => Code::BrokerProtocol,
         Unfit::ControlPlaneListener => Code::ControlPlaneListener,
         Unfit::OtherListener | Unfit::OtherProtocol => Code::ListenerMismatch,
-        Unfit::CertificatesAlone | Unfit::LoginUnknown | Unfit::OtherKerberos => Code::BrokerLogin,
+        Unfit::CertificatesAlone | Unfit::CertificatesBesideSasl | Unfit::LoginUnknown | Unfit::OtherKerberos => {
+            Code::BrokerLogin
+        }
         Unfit::AuthorizerUnknown => Code::AuthorizerUnknown,
         Unfit::AuthorizerMissing => Code::AuthorizerMissing,
         Unfit::ZnodesOpen => Code::ZnodesOpen,

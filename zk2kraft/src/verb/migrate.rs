@@ -172,8 +172,11 @@ impl Args {
     /// How this controller serves brokers, if it does.
     ///
     /// # Errors
-    /// As [`BrokersArgs::serve`].
+    /// As [`BrokersArgs::serve`] and [`QuorumArgs::check_closed`].
     pub(super) fn serve(&self) -> Result<Option<ServeBrokers>, Failure> {
+        if self.brokers.serves() && self.brokers.knows_brokers(&self.zookeeper)? {
+            self.quorum.check_closed(self.node_id())?;
+        }
         self.brokers.serve(self.node_id(), self.quorum.quorum_voters.as_ref(), &self.zookeeper)
     }
 

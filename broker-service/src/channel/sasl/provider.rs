@@ -57,8 +57,15 @@ pub(super) struct ProviderClient {
     url: Uri,
     endpoint: Endpoint,
     security: ChannelSecurity,
-    /// The last token, and when to replace it. The lock is held during a request, so that one serves all brokers.
-    last: Mutex<Option<(Secret, SystemTime)>>,
+    /// The last token. The lock is held during a request, so that one serves all brokers.
+    last: Mutex<Option<Granted>>,
+}
+
+#[derive(Debug)]
+struct Granted {
+    token: Secret,
+    replaced_at: SystemTime,
+    expires_at: SystemTime,
 }
 
 impl ProviderClient {
@@ -92,18 +99,27 @@ impl ProviderClient {
     }
 
     pub(super) async fn token(&self) -> Result<Secret, Trouble> {
+        self.token_at(SystemTime::now()).await
+    }
+
+    async fn token_at(&self, now: SystemTime) -> Result<Secret, Trouble> {
         let mut last = self.last.lock().await;
-        let now = SystemTime::now();
-        if let Some((token, _)) = last.as_ref().filter(|(_, until)| now < *until) {
-            return Ok(token.clone());
+        if let Some(last) = last.as_ref().filter(|last| now < last.replaced_at) {
+            return Ok(last.token.clone());
         }
         let granted = match tokio::time::timeout(ANSWERED_WITHIN, self.ask()).await {
             Ok(Ok((status, body))) => granted(status, &body, now),
             Ok(Err(error)) => Err(error.to_string().into()),
             Err(_) => Err(format!("it does not answer within {} s", ANSWERED_WITHIN.as_secs()).into()),
         };
-        let granted = granted.map_err(|trouble| trouble.during(&format!("no token from {}", self.endpoint.host)))?;
-        Ok(last.insert(granted).0.clone())
+        match granted {
+            Ok(granted) => Ok(last.insert(granted).token.clone()),
+            // Brokers accept the last token while its provider is down.
+            Err(Trouble::Passing(_)) if let Some(last) = last.as_ref().filter(|last| now < last.expires_at) => {
+                Ok(last.token.clone())
+            }
+            Err(trouble) => Err(trouble.during(&format!("no token from {}", self.endpoint.host))),
+        }
     }
 
     pub(super) async fn forget(&self) {
@@ -136,7 +152,7 @@ impl ProviderClient {
 
 /// The token in a provider's answer, and when to replace it: after four fifths of its lifetime
 /// (`sasl.login.refresh.window.factor`), or at once if that is unknown.
-fn granted(status: StatusCode, body: &[u8], now: SystemTime) -> Result<(Secret, SystemTime), Trouble> {
+fn granted(status: StatusCode, body: &[u8], now: SystemTime) -> Result<Granted, Trouble> {
     let answer: Value = serde_json::from_slice(body).unwrap_or_default();
     if status.is_server_error() {
         return Err(Trouble::Passing(format!("it answers {status}")));
@@ -154,7 +170,8 @@ fn granted(status: StatusCode, body: &[u8], now: SystemTime) -> Result<(Secret, 
         unverified_claims(token.expose())?["exp"].as_u64()?.checked_sub(now.duration_since(UNIX_EPOCH).ok()?.as_secs())
     };
     let seconds = answer["expires_in"].as_u64().or_else(claimed).unwrap_or_default().min(LIFETIME_SECONDS_MAX);
-    Ok((token, now + Duration::from_secs(seconds) * 4 / 5))
+    let lifetime = Duration::from_secs(seconds);
+    Ok(Granted { token, replaced_at: now + lifetime * 4 / 5, expires_at: now + lifetime })
 }
 
 #[cfg(test)]
@@ -178,7 +195,7 @@ mod tests {
             (503, "[]", "Passing"),
         ] {
             let outcome = match granted(StatusCode::from_u16(status).unwrap(), body.as_bytes(), UNIX_EPOCH) {
-                Ok((_, until)) => format!("for {} s", until.duration_since(UNIX_EPOCH).unwrap().as_secs()),
+                Ok(it) => format!("for {} s", it.replaced_at.duration_since(UNIX_EPOCH).unwrap().as_secs()),
                 Err(trouble) => format!("{trouble:?}"),
             };
             assert!(outcome.contains(expected) && !outcome.contains("hunter2"), "{body}: {outcome}");
@@ -209,6 +226,10 @@ mod tests {
         }
         client.forget().await;
         assert_eq!(client.token().await.unwrap().expose(), "hunter5");
+        // The provider has ended by now.
+        let after = |seconds| client.token_at(SystemTime::now() + Duration::from_secs(seconds));
+        assert_eq!(after(9000).await.unwrap().expose(), "hunter5", "it is old, but valid");
+        assert!(after(10_000).await.is_err());
         assert!(!format!("{client:?}").contains("hunter"));
     }
 }

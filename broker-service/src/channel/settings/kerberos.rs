@@ -1,58 +1,88 @@
-//! Whether the controllers would check Kerberos tickets as a broker does, at each listener where they pass for one.
+//! Whether the controllers would check Kerberos tickets as a broker does: at each listener where they pass for one, and
+//! at their own.
 
 use super::{
-    BrokerSettings, ControllerSettings, DEFAULT_BUILDER, GSSAPI, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM,
-    MECHANISMS, PRINCIPAL_BUILDER,
+    BrokerSettings, ControllerSettings, GSSAPI, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS, key_at,
 };
+
+const FILE: &str = "the controllers' configuration file";
 
 /// Cause and remedy of the first difference.
 pub(super) fn differs(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
-    let mut with_sasl = controllers.listeners.keys().filter(|it| broker.protocol_of(it).is_some_and(|it| it.sasl));
-    with_sasl.find_map(|listener| differs_at(listener, broker, controllers))
+    let mut with_sasl = controllers.listeners.keys().filter(|it| has_sasl(broker, it));
+    with_sasl
+        .find_map(|listener| differs_at(listener, broker, controllers))
+        .or_else(|| own_differs(broker, controllers))
+}
+
+fn has_sasl(broker: &BrokerSettings, listener: &str) -> bool {
+    broker.protocol_of(listener).is_some_and(|it| it.sasl)
+}
+
+fn has_kerberos(broker: &BrokerSettings, listener: &str) -> bool {
+    let mechanisms = broker.at(listener, MECHANISMS).or(broker.get(MECHANISM)).unwrap_or(GSSAPI);
+    mechanisms.split(',').any(|it| it.trim() == GSSAPI)
 }
 
 fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
-    const FILE: &str = "the controllers' configuration file";
-    let prefix = format!("listener.name.{}", listener.to_lowercase());
-    let module = format!("{prefix}.gssapi.sasl.jaas.config");
-    let mechanisms = broker.at(listener, MECHANISMS).or(broker.get(MECHANISM)).unwrap_or(GSSAPI);
-    let rules = |settings: &BrokerSettings| {
-        settings
-            .at(listener, KERBEROS_RULES)
-            .unwrap_or("DEFAULT")
-            .split(',')
-            .map(str::trim)
-            .collect::<Vec<_>>()
-            .join(",")
-    };
-    Some(match (mechanisms.split(',').any(|it| it.trim() == GSSAPI), controllers.kerberos.get(listener)) {
+    let module = key_at(listener, "gssapi.sasl.jaas.config");
+    let ours = controllers.kerberos.get(listener).map(|service| service.name());
+    Some(match (has_kerberos(broker, listener), ours) {
+        (false, None) => return None,
         (false, Some(_)) => (
             format!("listener {listener} does not accept Kerberos, but the controllers would"),
             format!("remove {module} from {FILE}"),
-        ),
-        (true, _) if let Some(class) = broker.get(PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER) => (
-            format!("{PRINCIPAL_BUILDER} is {class}, so a controller can't name the users of tickets in the same way"),
-            "use migration mode: see docs/migration-mode.md".to_owned(),
         ),
         (true, None) => (
             format!("listener {listener} accepts Kerberos (GSSAPI), but the controllers have no keytab for it"),
             format!("write {module} into {FILE}, as in docs/kerberos.md"),
         ),
-        (true, Some(ours)) if let Some(theirs) = broker.at(listener, KERBEROS_SERVICE).filter(|it| it != ours) => (
+        (true, Some(ours)) if let Some(theirs) = broker.at(listener, KERBEROS_SERVICE).filter(|it| *it != ours) => (
             format!("{KERBEROS_SERVICE} is {theirs}, but the controllers' principal at {listener} begins with {ours}"),
             format!("give each controller the principal {theirs}/HOST in {module}"),
         ),
-        (true, Some(_)) if rules(broker) != rules(&controllers.file) => (
-            format!("listener {listener} has other rules for the names of Kerberos users than the controllers"),
-            format!("write {prefix}.{KERBEROS_RULES}={} into {FILE}", rules(broker).replace('\\', "\\\\")),
-        ),
-        _ => return None,
+        (true, Some(_)) => return rules_differ(broker, listener, controllers, listener),
+    })
+}
+
+/// The controllers' own listener, which Kafka's controllers inherit, must name users as the one between brokers does. With
+/// the rule `DEFAULT`, for example, `kafka/HOST` of every host in the realm would be the super user `kafka`.
+fn own_differs(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
+    let (between, own) = (broker.inter_broker_listener(), &controllers.own_listener);
+    let both = controllers.kerberos.contains_key(own) && has_sasl(broker, &between) && has_kerberos(broker, &between);
+    both.then(|| rules_differ(broker, &between, controllers, own)).flatten()
+}
+
+/// Compares the broker's listener `theirs` with the controllers' listener `ours`.
+fn rules_differ(
+    broker: &BrokerSettings,
+    theirs: &str,
+    controllers: &ControllerSettings,
+    ours: &str,
+) -> Option<(String, String)> {
+    let rules = |settings: &BrokerSettings, listener| {
+        let rules = settings.at(listener, KERBEROS_RULES).unwrap_or("DEFAULT");
+        rules.split(',').map(str::trim).collect::<Vec<_>>().join(",")
+    };
+    let wanted = rules(broker, theirs);
+    (wanted != rules(&controllers.file, ours)).then(|| {
+        (
+            format!("listener {theirs} has other rules for the names of Kerberos users than the controllers' {ours}"),
+            format!("write {}={} into {FILE}", key_at(ours, KERBEROS_RULES), wanted.replace('\\', "\\\\")),
+        )
     })
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::{BETWEEN_BROKERS, PROTOCOL_MAP};
     use super::*;
+    use crate::kerberos::{KerberosService, KeytabLogin};
+
+    fn at(listener: &str, name: &str) -> (String, KerberosService) {
+        let login = KeytabLogin { principal: format!("{name}/one"), keytab: "keytab".into(), krb5_conf: None };
+        (listener.to_owned(), KerberosService { login, rules: String::new() })
+    }
 
     #[test]
     fn controllers_accept_the_same_tickets_as_brokers_under_the_same_names() {
@@ -64,15 +94,38 @@ mod tests {
             (&[(MECHANISMS, "PLAIN")], Some("kafka"), Some("remove listener.name.in.gssapi")),
             (&[(KERBEROS_SERVICE, "kafka")], Some("controller"), Some("kafka/HOST")),
             (&[(KERBEROS_RULES, r"RULE:[1:$1](a\.b), DEFAULT")], Some("kafka"), Some(r"=RULE:[1:$1](a\\.b),DEFAULT")),
-            (&[(PRINCIPAL_BUILDER, "a.Own")], Some("kafka"), Some("migration mode")),
         ] {
-            let kerberos = service.iter().map(|it| ("IN".to_owned(), (*it).to_owned())).collect();
+            let kerberos = service.iter().map(|name| at("IN", name)).collect();
             let controllers = ControllerSettings { kerberos, ..ControllerSettings::default() };
             match (differs_at("IN", &BrokerSettings::of(settings.iter().copied()), &controllers), expected) {
                 (None, None) => {}
                 (Some((_, remedy)), Some(part)) => assert!(remedy.contains(part), "{remedy}"),
                 (found, _) => panic!("{settings:?}: {found:?}"),
             }
+        }
+    }
+
+    #[test]
+    fn the_controllers_own_listener_names_users_as_the_brokers_do() {
+        const RULE: &str = "RULE:[2:$1/$2](kafka/prod-.*)s/.*/kafka/";
+        let (of_in, of_own) = (key_at("IN", KERBEROS_RULES), key_at("OWN", KERBEROS_RULES));
+        for (map, with_keytab, written, is_refused) in [
+            ("IN:SASL_SSL", "OWN", &of_in[..], true),
+            ("IN:SASL_SSL", "OWN", &of_own, false),
+            ("IN:SASL_SSL", "OWN", KERBEROS_RULES, false),
+            ("IN:SASL_SSL", "OTHER", &of_in, false),
+            ("IN:SSL", "OWN", &of_in, false),
+        ] {
+            let broker = BrokerSettings::of([(BETWEEN_BROKERS, "IN"), (PROTOCOL_MAP, map), (KERBEROS_RULES, RULE)]);
+            let controllers = ControllerSettings {
+                own_listener: "OWN".to_owned(),
+                kerberos: [at(with_keytab, "kafka")].into(),
+                file: BrokerSettings::of([(written, RULE)]),
+                ..ControllerSettings::default()
+            };
+            let remedy = differs(&broker, &controllers).map(|(_, remedy)| remedy);
+            let expected = is_refused.then(|| format!("write {of_own}={RULE} into {FILE}"));
+            assert_eq!(remedy, expected, "{map}, {with_keytab}, {written}");
         }
     }
 }

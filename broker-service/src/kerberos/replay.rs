@@ -1,0 +1,80 @@
+//! Recognizes a login that was recorded and is sent again (RFC 4120, 3.2.3).
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use sha2::{Digest as _, Sha256};
+
+/// From this many authenticators on the cache is full: 3,000 logins a second for five minutes.
+const FULL: usize = 1_000_000;
+
+/// A principal may have this many in a cache that is full, so that a user who fills it does not lock the brokers out.
+const SHARE: usize = 1_000;
+
+/// Entries stay this many seconds longer, because another thread may have read the clock before this one.
+const KEPT_LONGER: i64 = 60;
+
+type Digest = [u8; 32];
+
+/// The authenticators that were accepted, and are still valid.
+#[derive(Debug)]
+pub(super) struct ReplayCache {
+    /// By the second until which each is valid, with its principal.
+    seen: BTreeMap<(i64, Digest), Digest>,
+    /// How many each principal has.
+    counts: BTreeMap<Digest, usize>,
+    full: usize,
+}
+
+impl ReplayCache {
+    pub(super) const fn new() -> Self {
+        Self { seen: BTreeMap::new(), counts: BTreeMap::new(), full: FULL }
+    }
+
+    /// Refuses an `encrypted` authenticator that was used before. Times are in seconds.
+    pub(super) fn remember(
+        &mut self,
+        client: &str,
+        encrypted: &[u8],
+        valid_until: i64,
+        now: i64,
+    ) -> Result<(), &'static str> {
+        self.forget_before(now - KEPT_LONGER);
+        let client: Digest = Sha256::digest(client).into();
+        if self.seen.len() >= self.full && self.counts.get(&client).is_some_and(|count| *count >= SHARE) {
+            return Err("this principal has logged in too often in the last minutes to recognize a replay");
+        }
+        let Entry::Vacant(new) = self.seen.entry((valid_until, Sha256::digest(encrypted).into())) else {
+            return Err("the message is a replay");
+        };
+        *self.counts.entry(*new.insert(client)).or_default() += 1;
+        Ok(())
+    }
+
+    fn forget_before(&mut self, time: i64) {
+        while let Some(oldest) = self.seen.first_entry().filter(|it| it.key().0 < time) {
+            if let Entry::Occupied(mut count) = self.counts.entry(oldest.remove()) {
+                *count.get_mut() -= 1;
+                if *count.get() == 0 {
+                    count.remove();
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_who_fills_the_cache_locks_out_no_other() {
+        let mut cache = ReplayCache { full: 2 * SHARE, ..ReplayCache::new() };
+        let accepted = (0..3 * SHARE).filter(|at| cache.remember("eve", &at.to_be_bytes(), 300, 0).is_ok()).count();
+        assert_eq!(accepted, 2 * SHARE);
+        assert_eq!(cache.remember("kafka/one", b"first", 300, 0), Ok(()));
+        assert_eq!(cache.remember("kafka/one", b"first", 300, 300 + KEPT_LONGER), Err("the message is a replay"));
+        assert_eq!(cache.remember("eve", b"later", 700, 301 + KEPT_LONGER), Ok(()));
+        assert_eq!((cache.seen.len(), cache.counts.len()), (1, 1));
+    }
+}
