@@ -27,7 +27,7 @@ impl Departure {
         if registered.fenced {
             return Self::MayGo;
         }
-        if view.image.topics().all_partitions().any(|(_, partition)| partition.leader == Some(id)) {
+        if view.image.topics().tally().led_by(id) > 0 {
             return Self::HandsOver;
         }
         if !registered.in_controlled_shutdown {

@@ -33,21 +33,28 @@ pub fn prompts(fitness: &ClusterFitness<'_>, brokers: &BTreeSet<NodeId>) -> Prom
     let mut best: BTreeMap<NodeId, Prompt<'_>> = BTreeMap::new();
     let mut share_nothing = brokers.clone();
     let is_alive = |id: &NodeId| image.cluster().broker(*id).is_some_and(|broker| !broker.fenced);
+    // The search ends for a broker as soon as a partition is found that does no harm.
+    let mut searching = brokers.clone();
     for (place, now) in image.topics().all_partitions() {
+        if searching.is_empty() && share_nothing.is_empty() {
+            break;
+        }
         if !share_nothing.is_empty() && now.replicas.iter().filter(|id| is_alive(id)).count() > 1 {
             share_nothing.retain(|id| !now.replicas.contains(id));
         }
         if now.leader.is_none() || now.isr.len() < 2 {
             continue;
         }
-        let in_sync: Vec<NodeId> = now.isr.iter().copied().filter(|id| brokers.contains(id)).collect();
-        let is_moved = !now.adding_replicas.is_empty() || !now.removing_replicas.is_empty();
-        if is_moved || in_sync.is_empty() {
+        let in_sync: Vec<NodeId> = now.isr.iter().copied().filter(|id| searching.contains(id)).collect();
+        if now.is_being_reassigned() || in_sync.is_empty() {
             continue;
         }
         let needed = needed(image, place);
         for id in in_sync {
             let Some(prompt) = Prompt::of(id, place, now, needed) else { continue };
+            if prompt.is_harmless() {
+                searching.remove(&id);
+            }
             if best.get(&id).is_none_or(|best| best.hurts_more_than(&prompt)) {
                 best.insert(id, prompt);
             }
@@ -82,6 +89,12 @@ impl<'a> Prompt<'a> {
         };
         let spare = i64::try_from(isr.len()).unwrap_or(i64::MAX) - needed;
         Some(Self { place, now, isr, leads, spare })
+    }
+
+    /// Whether it moves no leader, and leaves writers a replica to spare. That one is needed if the brokers' files, which
+    /// the log does not have, ask for two in-sync replicas.
+    fn is_harmless(&self) -> bool {
+        self.leads && self.spare > 0
     }
 
     /// Whether it would block writers, or move a leader, where the other would not.

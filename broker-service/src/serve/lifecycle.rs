@@ -267,7 +267,7 @@ fn is_done(
 }
 
 fn leads(image: &MetadataImage, id: NodeId) -> bool {
-    led_by(image, id).next().is_some()
+    image.topics().tally().led_by(id) > 0
 }
 
 /// Converts the request into our own types.

@@ -20,14 +20,16 @@ pub(crate) struct Census {
 }
 
 impl Census {
-    /// Goes through every partition.
     pub(crate) fn of(image: &MetadataImage) -> Self {
-        let mut census = Self { topics: image.topics().len(), ..Self::default() };
-        for (_, partition) in image.topics().all_partitions() {
-            census.partitions += 1;
-            census.offline += usize::from(partition.leader.is_none());
-            census.not_preferred += usize::from(partition.leader != partition.replicas.first().copied());
-        }
+        let topics = image.topics();
+        let unsettled = topics.tally().unsettled().filter_map(|it| topics.partition(it.topic_id, it.partition));
+        let mut census = Self {
+            topics: topics.len(),
+            partitions: topics.partition_count(),
+            offline: unsettled.filter(|partition| partition.leader.is_none()).count(),
+            not_preferred: topics.tally().not_preferred(),
+            ..Self::default()
+        };
         for (id, broker) in image.cluster().brokers() {
             match broker.fenced {
                 true => census.fenced.push(id.0),

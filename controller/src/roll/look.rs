@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use metadata_core::id::{NodeId, PartitionId};
-use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage, PartitionRegistration};
+use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage, PartitionRegistration, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 use super::restarts::Answering;
@@ -74,6 +74,9 @@ pub struct RollReport {
     /// Of the brokers that were meant, those to restart next: one, or as many as may be restarted at the same time.
     #[serde(default)]
     pub together: Vec<i32>,
+    /// Brokers that an operator was allowed to restart, and that are not back yet, each with its operator.
+    #[serde(default)]
+    pub permitted: BTreeMap<i32, String>,
     /// Why no broker may be restarted now. Each reason passes by itself, or can be fixed.
     pub waiting_for: Vec<String>,
     /// Partitions that can't be written, or perhaps not even read, while a broker is down, by broker. Waiting does not
@@ -108,12 +111,12 @@ impl RollReport {
         let registered: BTreeSet<NodeId> = brokers().map(|(id, _)| id).collect();
         let not_registered: BTreeSet<NodeId> = alive.difference(&registered).copied().collect();
         let (old, new): (Vec<_>, Vec<_>) = brokers().partition(|(_, broker)| broker.is_migrating_zk_broker);
-        let mut partitions = Partitions::of(image, &min_in_sync);
+        let mut partitions = Partitions::of(image, question.min_in_sync);
         // A broker that was down from the beginning was never registered, and will be started in KRaft mode like the
         // others.
-        let with_replicas = partitions.by_broker.keys();
+        let with_replicas = image.topics().tally().brokers();
         let mut away: BTreeSet<NodeId> =
-            with_replicas.filter(|id| !registered.contains(id) && !alive.contains(id)).copied().collect();
+            with_replicas.filter(|id| !registered.contains(id) && !alive.contains(id)).collect();
         let remaining: BTreeSet<NodeId> = old.iter().map(|(id, _)| *id).chain(away.iter().copied()).collect();
         away.extend(old.iter().filter(|(id, broker)| broker.fenced && !alive.contains(id)).map(|(id, _)| *id));
         let mut waiting_for: Vec<String> = brokers()
@@ -126,7 +129,7 @@ impl RollReport {
         waiting_for.extend(partitions.unsettled());
         let unavailable = remaining.iter().filter_map(|id| {
             let Found { count, named } = partitions.by_broker.remove(id)?;
-            (count > 0).then_some(UnavailablePartitions { broker: id.0, count, partitions: named })
+            Some(UnavailablePartitions { broker: id.0, count, partitions: named })
         });
         let unavailable: Vec<_> = unavailable.collect();
         let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(|id| id.0).collect::<Vec<_>>();
@@ -213,26 +216,22 @@ pub fn without_spare_replica(
     min_in_sync: Option<usize>,
 ) -> impl Iterator<Item = (&str, PartitionId, &PartitionRegistration)> {
     let of_all = MinInSync::of(image, min_in_sync);
-    image.topics().iter().flat_map(move |(topic, name)| {
+    let small: BTreeSet<_> = image.topics().tally().topics_with_replicas(of_all.highest()).collect();
+    small.into_iter().filter_map(|topic| Some((topic, image.topics().name(topic)?))).flat_map(move |(topic, name)| {
         let min_in_sync = of_all.of_topic(name);
         let partitions = image.topics().partitions(topic);
-        let without_spare = partitions.filter(move |(_, partition)| needs_all(partition, min_in_sync));
+        let without_spare = partitions.filter(move |(_, partition)| partition.replicas.len() <= min_in_sync);
         without_spare.map(move |(number, partition)| (&**name, number, &**partition))
     })
 }
 
-fn needs_all(partition: &PartitionRegistration, min_in_sync: usize) -> bool {
-    partition.replicas.len() <= min_in_sync
-}
-
-/// What a restart depends on, found in one walk over all partitions.
+/// The partitions that keep brokers from being restarted.
 #[derive(Debug, Default)]
 struct Partitions {
     leaderless: Found,
     moving: Found,
     behind: Found,
-    /// Every broker that has replicas, with the partitions that can't be written, or perhaps not even read, while it is
-    /// down.
+    /// The partitions that can't be written, or perhaps not even read, while a broker is down.
     by_broker: BTreeMap<NodeId, Found>,
 }
 
@@ -251,7 +250,17 @@ impl<'a> MinInSync<'a> {
     }
 
     fn configured(image: &MetadataImage, resource: &ConfigResource) -> Option<usize> {
-        image.config(resource)?.get(MIN_IN_SYNC)?.trim().parse().ok()
+        Self::among(image.config(resource)?)
+    }
+
+    fn among(configs: &BTreeMap<String, String>) -> Option<usize> {
+        configs.get(MIN_IN_SYNC)?.trim().parse().ok()
+    }
+
+    /// No topic needs more than this.
+    fn highest(&self) -> usize {
+        let configured = self.image.configs().values().filter_map(|configs| Self::among(&configs.0));
+        configured.fold(self.by_default.max(1), usize::max)
     }
 
     pub(super) fn of_topic(&self, name: &Arc<str>) -> usize {
@@ -260,36 +269,23 @@ impl<'a> MinInSync<'a> {
 }
 
 impl Partitions {
-    fn of(image: &MetadataImage, min_in_sync: &MinInSync<'_>) -> Self {
-        let mut found = Self::default();
-        for (topic, name) in image.topics().iter() {
-            let min_in_sync = min_in_sync.of_topic(name);
-            for (number, partition) in image.topics().partitions(topic) {
-                if let Some(unsettled) = found.unsettled_like(partition) {
-                    unsettled.add(name, number);
-                }
-                for id in &partition.replicas {
-                    let of_broker = found.by_broker.entry(*id).or_default();
-                    if needs_all(partition, min_in_sync) {
-                        of_broker.add(name, number);
-                    }
-                }
-            }
+    fn of(image: &MetadataImage, min_in_sync: Option<usize>) -> Self {
+        let (topics, mut found) = (image.topics(), Self::default());
+        for TopicPartition { topic_id, partition: number } in topics.tally().unsettled() {
+            let (Some(name), Some(partition)) = (topics.name(topic_id), topics.partition(topic_id, number)) else {
+                continue;
+            };
+            let alike = match partition.leader {
+                None => &mut found.leaderless,
+                Some(_) if partition.is_being_reassigned() => &mut found.moving,
+                Some(_) => &mut found.behind,
+            };
+            alike.add(name, number);
+        }
+        for (name, number, partition) in without_spare_replica(image, min_in_sync) {
+            partition.replicas.iter().for_each(|id| found.by_broker.entry(*id).or_default().add(name, number));
         }
         found
-    }
-
-    /// The group of a partition that a restart must wait for; `None` if it need not wait.
-    fn unsettled_like(&mut self, partition: &PartitionRegistration) -> Option<&mut Found> {
-        if partition.leader.is_none() {
-            Some(&mut self.leaderless)
-        } else if !partition.adding_replicas.is_empty() || !partition.removing_replicas.is_empty() {
-            Some(&mut self.moving)
-        } else if partition.isr.len() < partition.replicas.len() {
-            Some(&mut self.behind)
-        } else {
-            None
-        }
     }
 
     /// What a restart must wait for, a line for each reason.

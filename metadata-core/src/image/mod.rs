@@ -11,6 +11,7 @@ mod family;
 mod loader;
 mod partition;
 mod records;
+mod tally;
 mod topics;
 
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ pub use family::Family;
 pub use loader::ImageLoader;
 pub use partition::{LeaderRecoveryState, PartitionRegistration};
 pub use records::UnwritableMetadata;
+pub use tally::PartitionTally;
 pub use topics::{TopicPartition, TopicsImage};
 
 use crate::id::{Position, ProducerId, TimestampMs};

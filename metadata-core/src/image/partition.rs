@@ -76,6 +76,11 @@ fn recovery_state(code: i8) -> Result<LeaderRecoveryState, String> {
 }
 
 impl PartitionRegistration {
+    /// Whether a reassignment of its replicas is under way.
+    pub fn is_being_reassigned(&self) -> bool {
+        !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()
+    }
+
     /// The registration in a [`PartitionRecord`].
     ///
     /// # Errors

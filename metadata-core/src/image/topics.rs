@@ -7,6 +7,7 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
 use super::partition::PartitionRegistration;
+use super::tally::PartitionTally;
 use crate::id::{PartitionId, TopicId};
 
 /// The key of a partition in the image: by topic id, then by number.
@@ -25,6 +26,7 @@ pub struct TopicsImage {
     names: OrdMap<TopicId, Arc<str>>,
     ids: OrdMap<Arc<str>, TopicId>,
     partitions: OrdMap<TopicPartition, Arc<PartitionRegistration>>,
+    tally: PartitionTally,
 }
 
 fn all_of(topic_id: TopicId) -> RangeInclusive<TopicPartition> {
@@ -85,6 +87,11 @@ impl TopicsImage {
         self.partitions.iter().map(|(key, registration)| (*key, registration))
     }
 
+    /// Answers about all partitions that need no walk over them.
+    pub fn tally(&self) -> &PartitionTally {
+        &self.tally
+    }
+
     /// The name map, for a cheap difference between two images, because they share what is equal.
     pub fn names(&self) -> &OrdMap<TopicId, Arc<str>> {
         &self.names
@@ -125,13 +132,16 @@ impl TopicsImage {
     }
 
     pub(super) fn set_partition(&mut self, key: TopicPartition, registration: PartitionRegistration) {
-        self.partitions.insert(key, Arc::new(registration));
+        let is = Arc::new(registration);
+        let was = self.partitions.insert(key, Arc::clone(&is));
+        self.tally.follow(key, was.as_deref(), Some(&is));
     }
 
     fn remove_partitions(&mut self, id: TopicId) {
         let keys: Vec<TopicPartition> = self.partitions.range(all_of(id)).map(|(key, _)| *key).collect();
         for key in keys {
-            self.partitions.remove(&key);
+            let was = self.partitions.remove(&key);
+            self.tally.follow(key, was.as_deref(), None);
         }
     }
 }

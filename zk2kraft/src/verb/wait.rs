@@ -12,7 +12,7 @@ use crate::fleet::ControllersArgs;
 use crate::restart::back::missing;
 
 /// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
-/// controller has to go through all partitions for each.
+/// controller goes through all under-replicated partitions for each.
 const PAUSE: Duration = Duration::from_millis(200);
 const PAUSE_TIMES: u32 = 10;
 

@@ -1,0 +1,168 @@
+//! What is asked about all partitions again and again, for example before each restart of a broker. A walk over a million
+//! partitions takes a second, so the answers are updated with each change instead.
+
+use imbl::{OrdMap, OrdSet};
+
+use super::partition::PartitionRegistration;
+use super::topics::TopicPartition;
+use crate::id::{NodeId, TopicId};
+
+/// A summary of all partitions of an image. It depends only on what they are, not on how they came to be.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct PartitionTally {
+    replicas: Counts<NodeId>,
+    leaders: Counts<NodeId>,
+    /// Partitions by their number of replicas, and by topic.
+    sizes: Counts<(usize, TopicId)>,
+    unsettled: OrdSet<TopicPartition>,
+    not_preferred: usize,
+}
+
+impl PartitionTally {
+    /// The brokers that have replicas, by id.
+    pub fn brokers(&self) -> impl Iterator<Item = NodeId> {
+        self.replicas.0.keys().copied()
+    }
+
+    /// How many partitions a broker leads.
+    pub fn led_by(&self, broker: NodeId) -> usize {
+        self.leaders.0.get(&broker).copied().unwrap_or_default()
+    }
+
+    /// The topics that have a partition with at most this many replicas. A topic may come several times.
+    pub fn topics_with_replicas(&self, max_inclusive: usize) -> impl Iterator<Item = TopicId> {
+        self.sizes.0.keys().take_while(move |(size, _)| *size <= max_inclusive).map(|(_, topic)| *topic)
+    }
+
+    /// The partitions that have no leader, are being reassigned, or are under-replicated, by topic id and number.
+    pub fn unsettled(&self) -> impl Iterator<Item = TopicPartition> {
+        self.unsettled.iter().copied()
+    }
+
+    /// How many partitions are not led by their first replica.
+    pub fn not_preferred(&self) -> usize {
+        self.not_preferred
+    }
+
+    /// Follows the change of a partition; `None` stands for one that does not exist.
+    pub(super) fn follow(
+        &mut self,
+        key: TopicPartition,
+        was: Option<&PartitionRegistration>,
+        is: Option<&PartitionRegistration>,
+    ) {
+        let [replicas_were, replicas] = [was, is].map(|it| it.map_or(&[][..], |it| &it.replicas));
+        if replicas_were != replicas {
+            replicas_were.iter().for_each(|id| self.replicas.replace(Some(*id), None));
+            replicas.iter().for_each(|id| self.replicas.replace(None, Some(*id)));
+        }
+        self.leaders.replace(was.and_then(|it| it.leader), is.and_then(|it| it.leader));
+        let size = |it: &PartitionRegistration| (it.replicas.len(), key.topic_id);
+        self.sizes.replace(was.map(size), is.map(size));
+        match (was.is_some_and(is_unsettled), is.is_some_and(is_unsettled)) {
+            (false, true) => drop(self.unsettled.insert(key)),
+            (true, false) => drop(self.unsettled.remove(&key)),
+            _ => {}
+        }
+        let not_preferred = |it: &PartitionRegistration| it.leader != it.replicas.first().copied();
+        self.not_preferred += usize::from(is.is_some_and(not_preferred));
+        self.not_preferred -= usize::from(was.is_some_and(not_preferred));
+    }
+}
+
+fn is_unsettled(partition: &PartitionRegistration) -> bool {
+    partition.leader.is_none() || partition.is_being_reassigned() || partition.isr.len() < partition.replicas.len()
+}
+
+/// How often each key occurs; none is there with 0.
+#[derive(Debug, Clone, PartialEq)]
+struct Counts<K: Ord>(OrdMap<K, usize>);
+
+impl<K: Ord> Default for Counts<K> {
+    fn default() -> Self {
+        Self(OrdMap::new())
+    }
+}
+
+impl<K: Ord + Copy> Counts<K> {
+    fn replace(&mut self, old: Option<K>, new: Option<K>) {
+        if old == new {
+            return;
+        }
+        if let Some(old) = old {
+            match self.0.get_mut(&old) {
+                Some(count @ 2..) => *count -= 1,
+                _ => drop(self.0.remove(&old)),
+            }
+        }
+        if let Some(new) = new {
+            match self.0.get_mut(&new) {
+                Some(count) => *count += 1,
+                None => drop(self.0.insert(new, 1)),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+    use proptest::sample::subsequence;
+
+    use super::super::TopicsImage;
+    use super::*;
+    use crate::id::PartitionId;
+    use crate::record::PartitionRecord;
+    use crate::uuid::Uuid;
+
+    /// A topic, and one of its partitions as it is from now on; without one the topic is deleted.
+    fn change() -> impl Strategy<Value = (u64, Option<PartitionRecord>)> {
+        let ids = |sizes| subsequence((0..4).map(NodeId).collect::<Vec<_>>(), sizes).prop_shuffle();
+        let partition = (0..3, ids(1..=3), 0..4_usize, -1..4, ids(0..=1)).prop_map(
+            |(number, replicas, in_sync, leader, adding_replicas)| PartitionRecord {
+                partition_id: PartitionId(number),
+                isr: replicas.iter().copied().take(in_sync).collect(),
+                replicas,
+                leader: NodeId(leader),
+                adding_replicas,
+                ..PartitionRecord::default()
+            },
+        );
+        (1..4_u64, proptest::option::weighted(0.9, partition))
+    }
+
+    proptest! {
+        #[test]
+        fn after_any_history_the_tally_says_what_a_walk_finds(changes in proptest::collection::vec(change(), 0..40)) {
+            let mut topics = TopicsImage::default();
+            for (topic, record) in changes {
+                let topic_id = TopicId(Uuid::from_u64_pair(1, topic));
+                let Some(record) = record else {
+                    topics.remove(topic_id);
+                    continue;
+                };
+                if topics.name(topic_id).is_none() {
+                    topics.insert(topic_id, &topic.to_string()).unwrap();
+                }
+                let key = TopicPartition { topic_id, partition: record.partition_id };
+                topics.set_partition(key, PartitionRegistration::from_record(&record).unwrap());
+            }
+            let (tally, all) = (topics.tally(), || topics.all_partitions());
+            let brokers: BTreeSet<_> = all().flat_map(|(_, it)| it.replicas.iter().copied()).collect();
+            prop_assert!(tally.brokers().eq(brokers));
+            prop_assert!(tally.unsettled().eq(all().filter(|(_, it)| is_unsettled(it)).map(|(key, _)| key)));
+            prop_assert_eq!(tally.not_preferred(), all().filter(|(_, it)| it.leader != Some(it.replicas[0])).count());
+            for n in 0..4_u8 {
+                let (id, size) = (NodeId(n.into()), usize::from(n));
+                prop_assert_eq!(tally.led_by(id), all().filter(|(_, it)| it.leader == Some(id)).count());
+                let small = all().filter(|(_, it)| it.replicas.len() <= size).map(|(key, _)| key.topic_id);
+                prop_assert_eq!(tally.topics_with_replicas(size).collect::<BTreeSet<_>>(), small.collect::<BTreeSet<_>>());
+            }
+            let mut anew = PartitionTally::default();
+            all().for_each(|(key, it)| anew.follow(key, None, Some(it)));
+            prop_assert_eq!(tally, &anew);
+        }
+    }
+}
