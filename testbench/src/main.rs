@@ -2,6 +2,11 @@
 
 use std::process::ExitCode;
 
+/// The allocator of the installed program, because this one measures its controllers.
+#[cfg(feature = "trials")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     testbench::main()
 }
