@@ -12,11 +12,13 @@ use super::controllers::{Controllers, IDS, Leadership};
 use super::report::{Deaths, FleetReport, Takeover};
 use crate::stand_in::{StandIns, Unaware};
 
-/// How long to wait for any event before the run fails.
-pub(super) const PATIENCE: Duration = Duration::from_secs(600);
+/// How long to wait for any event before the run fails, until the brokers are taken over and afterwards.
+pub(super) const PATIENCE_AT_FIRST: Duration = Duration::from_secs(600);
+const PATIENCE: Duration = Duration::from_secs(180);
 
-/// The same for verbs, in seconds. It is a little shorter, so that they can report what they wait for.
-pub(super) const WITHIN: &str = "550";
+/// Brokers are compared with the log once none has been told anything for this long, because a comparison takes processor
+/// time from the work that is measured. After `SAY_EVERY` they are compared anyway.
+const QUIET: Duration = Duration::from_millis(200);
 
 /// Pause between two checks.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
@@ -33,12 +35,14 @@ pub(super) struct Journey<'a> {
     pub(super) controllers: Controllers,
     pub(super) report: FleetReport,
     pub(super) shell: &'a Shell,
+    pub(super) patience: Duration,
 }
 
 impl Journey<'_> {
     pub(super) async fn go_all_the_way(&mut self, hold: Option<u32>, restarts: Option<usize>) -> Result<(), Failure> {
         self.is_ready().await?;
         let leadership = self.takes_over().await?;
+        self.patience = PATIENCE;
         self.brokers.keep_up();
         self.answers().await?;
         if let Some(minutes) = hold {
@@ -66,9 +70,9 @@ impl Journey<'_> {
             let seen = status["brokers"].as_array().map_or(0, Vec::len);
             status["driver_state"] == "WAIT_FOR_BROKERS" && seen == count
         };
-        let deadline = Instant::now() + PATIENCE;
+        let since = Instant::now();
         while !self.controllers.verb("status", &[]).await.is_ok_and(|status| status.is_none_or(|it| ready(&it))) {
-            late(deadline, "the controllers wait for `go`")?;
+            self.late(since, "the controllers wait for `go`")?;
             sleep(ASK_EVERY).await;
         }
         Ok(())
@@ -76,11 +80,11 @@ impl Journey<'_> {
 
     /// Waits until there is a leader other than `not`.
     pub(super) async fn leadership(&self, not: Option<i32>) -> Result<Leadership, Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let since = Instant::now();
         loop {
             match self.controllers.leadership().await {
                 Some(now) if Some(now.0) != not => return Ok(now),
-                _ => late(deadline, "a controller leads")?,
+                _ => self.late(since, "a controller leads")?,
             }
             sleep(LOOK_EVERY).await;
         }
@@ -103,53 +107,64 @@ impl Journey<'_> {
         }
     }
 
-    /// Waits until every broker has the state of the log. Returns when the successful check began, so that its duration
-    /// is not included.
+    /// Waits until every broker has the state of the log. Returns when the last one got it, so that the duration of the
+    /// checks is not included.
     pub(super) async fn knows_all(&self, when: &str) -> Result<Instant, Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let since = Instant::now();
         let mut known = None;
         loop {
-            let found = self.finds(when, StandIns::unaware).await?;
+            let found = self.all_are_told(when).await?;
             let seen = self.brokers.image().position();
             // The log may have been read before its latest records, and a broker may have forgotten what it knew.
             self.brokers.have_read_the_log().await;
             let was_complete = self.brokers.image().position() == seen;
             let unaware = self.unaware(StandIns::unaware_of_any);
-            if unaware.is_none() {
+            if unaware.is_some_and(|unaware| unaware.is_none()) {
                 return Ok(known.unwrap_or(found));
             }
             // The check of all partitions takes many seconds. If something new happens meanwhile, such as the periodic
             // election of preferred leaders, it must be repeated, but that time does not belong to this step.
             let is_new = was_complete && self.brokers.image().position() != seen;
             known = known.or(is_new.then_some(found));
-            late(deadline, when).map_err(|failure| failure.why(unaware.to_string()))?;
+            self.late(since, when).map_err(|failure| failure.whys(unaware.map(|it| it.to_string())))?;
         }
     }
 
-    /// Waits until `look` finds no broker that lacks anything. Returns when that check began.
-    async fn finds(&self, when: &str, look: fn(&StandIns) -> Unaware) -> Result<Instant, Failure> {
+    /// Waits until no broker lacks anything of what has changed. Returns when the last one got it.
+    async fn all_are_told(&self, when: &str) -> Result<Instant, Failure> {
+        let began = Instant::now();
+        let told = self.finds(when, StandIns::unaware, QUIET).await?;
+        Ok(told.max(began))
+    }
+
+    /// Waits until `look` finds no broker that lacks anything, and lets it look only after a time of `quiet`. Returns when a
+    /// broker was last told something before that look.
+    async fn finds(&self, when: &str, look: fn(&StandIns) -> Unaware, quiet: Duration) -> Result<Instant, Failure> {
         let (began, mut said) = (Instant::now(), Instant::now());
         loop {
-            let looked = Instant::now();
-            let unaware = self.unaware(look);
-            if unaware.is_none() {
-                return Ok(looked);
-            }
-            late(began + PATIENCE, when).map_err(|failure| failure.why(unaware.to_string()))?;
-            if said.elapsed() > SAY_EVERY {
-                said = Instant::now();
-                self.shell.note(format_args!("after {} s {unaware}", began.elapsed().as_secs()));
+            let (told, looked) = (self.brokers.last_told().unwrap_or(began), Instant::now());
+            let is_due = said.elapsed() > SAY_EVERY;
+            if told.elapsed() >= quiet || is_due {
+                let lacking = match self.unaware(look) {
+                    Some(unaware) if unaware.is_none() => return Ok(told),
+                    Some(unaware) => unaware.to_string(),
+                    None => "the copy is not in the log yet".to_owned(),
+                };
+                self.late(began, when).map_err(|failure| failure.why(&lacking))?;
+                if is_due {
+                    said = Instant::now();
+                    self.shell.note(format_args!("after {} s {lacking}", began.elapsed().as_secs()));
+                }
             }
             // Checks take processor time from the brokers that they check.
             sleep(LOOK_EVERY.max(looked.elapsed())).await;
         }
     }
 
-    fn unaware(&self, compare: fn(&StandIns) -> Unaware) -> Unaware {
-        let unaware = tokio::task::block_in_place(|| compare(&self.brokers));
-        // Before the copy is read, there is nothing that brokers could lack.
+    /// `None` before the copy is read, because there is nothing yet that brokers could lack.
+    fn unaware(&self, compare: fn(&StandIns) -> Unaware) -> Option<Unaware> {
         let is_copied = self.brokers.image().topics().partition_count() as u64 >= self.report.partitions;
-        if is_copied { unaware } else { Unaware { leaderless: usize::MAX, ..unaware } }
+        is_copied.then(|| tokio::task::block_in_place(|| compare(&self.brokers)))
     }
 
     async fn takes_over(&mut self) -> Result<Leadership, Failure> {
@@ -162,7 +177,7 @@ impl Journey<'_> {
         let began = Instant::now();
         let seconds = |until: Instant| until.duration_since(began).as_secs_f64();
         let proved = async {
-            let went = self.controllers.verb("go", &["--within", WITHIN]).await?;
+            let went = self.controllers.verb("go", &["--within", &self.within()]).await?;
             // Use the time that it reports itself: here the end may be noticed late, because of all the comparisons.
             Ok::<_, Failure>(went.and_then(|went| went["seconds"].as_f64()))
         };
@@ -194,9 +209,9 @@ impl Journey<'_> {
     }
 
     pub(super) async fn until(&self, what: &str, is_so: impl Fn() -> bool) -> Result<(), Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let since = Instant::now();
         while !is_so() {
-            late(deadline, what)?;
+            self.late(since, what)?;
             sleep(LOOK_EVERY).await;
         }
         Ok(())
@@ -231,8 +246,8 @@ impl Journey<'_> {
         let elected_seconds = seconds(Instant::now());
         self.until("every broker knows the next controller", || self.are_governed(Some(leader))).await?;
         let heard_seconds = seconds(Instant::now());
-        let led = self.finds("every partition has a leader again", StandIns::unled).await?;
-        let told = self.finds("every broker reports the leaders to its clients", StandIns::unaware).await?;
+        let led = self.finds("every partition has a leader again", StandIns::unled, Duration::ZERO).await?;
+        let told = self.finds("every broker reports the leaders to its clients", StandIns::unaware, QUIET).await?;
         let (led_seconds, told_seconds) = (seconds(led), seconds(told));
         self.report.deaths = Some(Deaths { elected_seconds, heard_seconds, led_seconds, told_seconds });
         self.knows_all("every broker is up to date again").await?;
@@ -245,12 +260,17 @@ impl Journey<'_> {
         }
         Ok((self.is_still_led(next).await?, died))
     }
-}
 
-/// An error if the deadline has passed.
-pub(super) fn late(deadline: Instant, what: &str) -> Result<(), Failure> {
-    if Instant::now() < deadline {
-        return Ok(());
+    /// An error if the run has waited too long for `what`.
+    pub(super) fn late(&self, since: Instant, what: &str) -> Result<(), Failure> {
+        if since.elapsed() < self.patience {
+            return Ok(());
+        }
+        Err(Failure::failed(format!("not so within {} s: {what}", self.patience.as_secs())))
     }
-    Err(Failure::failed(format!("not so within {} s: {what}", PATIENCE.as_secs())))
+
+    /// The time limit for verbs, in seconds. It is a little shorter, so that they can report what they wait for.
+    pub(super) fn within(&self) -> String {
+        (self.patience.as_secs() * 9 / 10).to_string()
+    }
 }

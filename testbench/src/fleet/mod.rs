@@ -28,7 +28,7 @@ use store_zk::testkit::server::{ServerOptions, ZkServer};
 use zk2kraft::cli::{Interrupt, Shell, ZooKeeper, ZooKeeperArgs};
 
 use self::controllers::Controllers;
-use self::journey::Journey;
+use self::journey::{Journey, PATIENCE_AT_FIRST};
 use self::report::FleetReport;
 use crate::interop::Whose;
 use crate::seed::{Blueprint, SeedOptions};
@@ -40,7 +40,7 @@ use crate::zookeeper::{HEAP, TICK, for_large_work, start_zookeeper};
 const PARTITIONS_PER_TOPIC: u32 = 10;
 
 /// The allowed number of brokers.
-const BROKERS: RangeInclusive<i64> = 4..=1000;
+const BROKERS: RangeInclusive<i64> = 3..=1000;
 const PARTITIONS: RangeInclusive<i64> = 10..=10_000_000;
 
 /// The size of a cluster.
@@ -159,7 +159,7 @@ async fn one(
     let count = i32::try_from(brokers).unwrap_or(i32::MAX);
     let brokers = StandIns::start(zookeeper.connector.clone(), count, 0).await?;
     let controllers = Controllers::start(whose, &zookeeper, folder.path(), &brokers).await?;
-    let mut journey = Journey { brokers, controllers, report, shell };
+    let mut journey = Journey { brokers, controllers, report, shell, patience: PATIENCE_AT_FIRST };
     let went = journey.go_all_the_way(args.hold, args.restarts.map(|count| count as usize)).await;
     journey.controllers.stop().await;
     Ok((journey.report, went))
@@ -179,9 +179,9 @@ mod tests {
     #[test]
     fn a_size_is_brokers_and_partitions_and_nothing_out_of_range() {
         assert_eq!("100x200000".parse(), Ok(Size { brokers: 100, partitions: 200_000 }));
-        for text in ["", "100", "3x100", "100x9", "100x1x1", "-5x100", "1001x100"] {
+        for text in ["", "100", "2x100", "100x9", "100x1x1", "-5x100", "1001x100"] {
             let refused = text.parse::<Size>().unwrap_err();
-            assert!(refused.contains("4 to 1000 brokers") && refused.contains("10x10000"), "{refused}");
+            assert!(refused.contains("3 to 1000 brokers") && refused.contains("10x10000"), "{refused}");
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Instant;
 use controller::failure::Failure;
 use tokio::time::{sleep, timeout};
 
-use super::journey::{ASK_EVERY, Journey, PATIENCE, WITHIN, late};
+use super::journey::{ASK_EVERY, Journey};
 use super::report::Restart;
 
 impl Journey<'_> {
@@ -26,13 +26,13 @@ impl Journey<'_> {
 
     /// Waits for a broker that can be restarted now; `None` if all have been.
     async fn next(&self) -> Result<Option<i32>, Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let since = Instant::now();
         loop {
             match self.controllers.verb("next", &[]).await {
                 Ok(Some(next)) => return Ok(next["broker"].as_i64().and_then(|id| i32::try_from(id).ok())),
                 // Kafka's controllers don't report this, and everything is in sync here.
                 Ok(None) => return Ok(self.brokers.in_zookeeper_mode().first().copied()),
-                Err(failure) => late(deadline, "`next` names a broker").map_err(|_| failure)?,
+                Err(failure) => self.late(since, "`next` names a broker").map_err(|_| failure)?,
             }
             sleep(ASK_EVERY).await;
         }
@@ -47,13 +47,14 @@ impl Journey<'_> {
             leaves_seconds = known.duration_since(began).as_secs_f64();
         }
         let started = Instant::now();
-        let let_in = timeout(PATIENCE, self.brokers.start_in_kraft_mode(broker)).await;
+        let let_in = timeout(self.patience, self.brokers.start_in_kraft_mode(broker)).await;
         let_in.map_err(|_| Failure::failed(format!("broker {broker} was not let in")))??;
         let let_in = Instant::now();
         self.until("every replica is in sync", || self.brokers.out_of_sync() == 0).await?;
         let known = self.knows_all("a broker is back").await?;
         let asked = Instant::now();
-        let waited = self.controllers.verb("wait", &["--broker", &broker.to_string(), "--within", WITHIN]).await?;
+        let waited =
+            self.controllers.verb("wait", &["--broker", &broker.to_string(), "--within", &self.within()]).await?;
         self.report.wait_seconds = waited.map(|_| asked.elapsed().as_secs_f64());
         Ok(Restart {
             broker,

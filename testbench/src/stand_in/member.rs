@@ -166,7 +166,10 @@ impl Member {
                 continue;
             }
             if observer.is_caught_up() || self.broker.read.load(Ordering::Relaxed) != NOTHING {
-                self.broker.read.store(observer.offset - 1, Ordering::Relaxed);
+                let before = self.broker.read.swap(observer.offset - 1, Ordering::Relaxed);
+                if before != observer.offset - 1 {
+                    self.broker.world.was_told();
+                }
             }
         }
     }

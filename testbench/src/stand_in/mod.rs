@@ -346,6 +346,11 @@ impl StandIns {
         Ok(())
     }
 
+    /// When any of them last took in metadata, from a controller's request or from the log.
+    pub fn last_told(&self) -> Option<std::time::Instant> {
+        self.all.first()?.world.last_told()
+    }
+
     /// The number of under-replicated partitions, as far as the controllers' log has been read.
     pub fn out_of_sync(&self) -> usize {
         self.quorum.get().map_or(0, |quorum| quorum.log.now().short_count())

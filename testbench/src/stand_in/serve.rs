@@ -65,6 +65,7 @@ async fn converse(broker: &Arc<Broker>, mut stream: TcpStream) -> io::Result<()>
             Some(How::Late(by)) => sleep(by).await,
             _ => {}
         }
+        let tells = [ApiKey::UpdateMetadata, ApiKey::LeaderAndIsr, ApiKey::StopReplica].contains(&asked.api);
         let answer = match is_large {
             true => {
                 let broker = Arc::clone(broker);
@@ -73,6 +74,9 @@ async fn converse(broker: &Arc<Broker>, mut stream: TcpStream) -> io::Result<()>
             false => asked.answer(broker),
         };
         drop(turn);
+        if tells {
+            broker.world.was_told();
+        }
         stream.write_all(&answer.map_err(io::Error::other)?).await?;
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use kafka_protocol::messages::BrokerId;
 use tokio::sync::Semaphore;
@@ -20,11 +21,17 @@ pub(super) struct World {
     pub(super) hearsay: Hearsay,
     pub(super) large: Semaphore,
     following: Mutex<Arc<BTreeMap<BrokerId, i64>>>,
+    last_told: Mutex<Option<Instant>>,
 }
 
 impl Default for World {
     fn default() -> Self {
-        Self { hearsay: Hearsay::default(), large: Semaphore::new(LARGE_AT_ONCE), following: Mutex::default() }
+        Self {
+            hearsay: Hearsay::default(),
+            large: Semaphore::new(LARGE_AT_ONCE),
+            following: Mutex::default(),
+            last_told: Mutex::default(),
+        }
     }
 }
 
@@ -36,6 +43,15 @@ impl World {
     /// The brokers that currently fetch from their leaders, each with its epoch.
     pub(super) fn following(&self) -> Arc<BTreeMap<BrokerId, i64>> {
         Arc::clone(&self.lock())
+    }
+
+    /// A broker has taken in metadata from a controller, or from the log.
+    pub(super) fn was_told(&self) {
+        *self.last_told.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    pub(super) fn last_told(&self) -> Option<Instant> {
+        *self.last_told.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A broker starts to fetch.
