@@ -352,9 +352,14 @@ impl Controller {
                 let observed = Arc::<KraftLog>::clone(&log);
                 let serving = Serving::start(observed, handle.clone(), writer.clone(), &brokers.listen, options).await;
                 let (serving, following) = serving.map_err(|error| {
-                    let step = match error.kind() {
-                        std::io::ErrorKind::AddrInUse => "free that address, or choose another one in --broker-listener and --broker-voters, --one-restart or --client-listener",
-                        _ => "fix the problem, or choose another address in its flag",
+                    let flag = match &error.in_place_of {
+                        None => "--broker-listener and --broker-voters".to_owned(),
+                        Some(name) if *name == brokers.inter_broker_listener => "--one-restart".to_owned(),
+                        Some(name) => format!("--client-listener {name}"),
+                    };
+                    let step = match error.reason.kind() {
+                        std::io::ErrorKind::AddrInUse => format!("free that address, or choose another one in {flag}"),
+                        _ => format!("choose an address of this machine in {flag}"),
                     };
                     Failure::failed("can't listen for brokers").because(&error).next(step)
                 })?;
@@ -561,6 +566,7 @@ impl Controller {
                 })
                 .collect(),
             modes: BrokerModes::of(&image),
+            taking_over: !self.is_proved(),
             served: self.served(),
             unready: unready(&status),
             unserved_brokers: status.unserved.iter().map(|id| id.0).collect(),

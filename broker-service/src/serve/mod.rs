@@ -366,12 +366,12 @@ impl Serving {
         writer: MetadataWriter,
         listen: &str,
         options: ServeOptions,
-    ) -> std::io::Result<(Self, impl Future<Output = ()> + Send + 'static)> {
+    ) -> Result<(Self, impl Future<Output = ()> + Send + 'static), NotListening> {
         let (security, limits, among) = (options.security.clone(), options.limits, options.among_brokers.clone());
         let service = Arc::new(BrokerService::new(log, migration, writer, options));
         let asked = || Arc::<BrokerService>::clone(&service);
-        let port =
-            wire::listen(listen, asked(), limits, security).await.map_err(|error| not_listening(listen, error))?;
+        let port = wire::listen(listen, asked(), limits, security).await;
+        let port = port.map_err(|reason| NotListening { address: listen.to_owned(), in_place_of: None, reason })?;
         let (address, mut ports) = (port.address, vec![port]);
         for (name, ListenerAmongBrokers { endpoint, security, by_certificate }) in
             among.iter().flat_map(|among| &among.listeners)
@@ -385,16 +385,23 @@ impl Serving {
                 (false, false) => ClientLogin::None,
             };
             let port = wire::listen_among_brokers(&at, asked(), limits, security.clone(), login, neighbours).await;
-            ports.push(port.map_err(|error| not_listening(&at, error))?);
+            ports.push(port.map_err(|reason| NotListening { address: at, in_place_of: Some(name.clone()), reason })?);
         }
         let running = Arc::clone(&service);
         Ok((Self { address, service, _ports: ports }, async move { running.run().await }))
     }
 }
 
-/// Adds the address to the error, because the system does not name it.
-fn not_listening(at: &str, error: std::io::Error) -> std::io::Error {
-    std::io::Error::new(error.kind(), format!("{at}: {error}"))
+/// An address at which the controller can't listen.
+#[derive(Debug, thiserror::Error)]
+#[error("{address}: {reason}")]
+pub struct NotListening {
+    /// The address, `host:port`.
+    pub address: String,
+    /// The brokers' listener that it stands in for; `None` for the controllers' own.
+    pub in_place_of: Option<String>,
+    /// What the system says.
+    pub reason: std::io::Error,
 }
 
 #[async_trait]

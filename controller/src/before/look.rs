@@ -1,16 +1,21 @@
 //! The first look at a ZooKeeper, before anything is written anywhere.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use metadata_core::id::NodeId;
 use store_zk::client::{ConnectError, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
 use store_zk::znode::cluster::decode_cluster_id;
 use store_zk::znode::path;
+use tokio::time::timeout;
 
 use crate::failure::{CHECK_CREDENTIALS, Failure};
 
 /// How many children of the root are tried as chroots, for the hint in an error.
 const CHROOTS_TRIED_MAX: usize = 200;
+
+/// After this time the operator is told what is waited for, because a wrong address fails only after 18 seconds.
+const SILENT_MAX: Duration = Duration::from_secs(3);
 
 /// What the first look found.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +65,15 @@ pub async fn look_first(connector: &dyn ZkConnector) -> Result<Seen, Failure> {
 /// # Errors
 /// The other errors of [`look_first`].
 pub async fn look_if_reachable(connector: &dyn ZkConnector) -> Result<Result<Seen, ConnectError>, Failure> {
-    let session = match connector.connect().await {
+    let mut connecting = connector.connect();
+    let connected = match timeout(SILENT_MAX, &mut connecting).await {
+        Ok(connected) => connected,
+        Err(_) => {
+            tracing::warn!("no ZooKeeper session with {} yet: still trying", connector.describe());
+            connecting.await
+        }
+    };
+    let session = match connected {
         Ok(session) => session,
         Err(error @ ConnectError::Unreachable { .. }) => return Ok(Err(error)),
         Err(error) => {

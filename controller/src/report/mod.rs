@@ -103,6 +103,9 @@ pub struct StatusReport {
     /// How far the restarts of the brokers are.
     #[serde(default)]
     pub modes: BrokerModes,
+    /// Whether a takeover is on trial, or not proved yet, so that the brokers may still get their own controller back.
+    #[serde(default)]
+    pub taking_over: bool,
     /// How each live broker in ZooKeeper mode is served, as measured; `None` unless this controller leads and
     /// everything is copied.
     pub served: Option<Vec<ServedReport>>,
@@ -727,6 +730,7 @@ mod tests {
     fn a_status_names_what_nobody_serves() {
         let status = StatusReport {
             modes: BrokerModes::default(),
+            taking_over: false,
             driver_state: "DUAL_WRITE".into(),
             migration_state: "MIGRATION".into(),
             reason: Some("one\ntwo".into()),

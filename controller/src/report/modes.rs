@@ -28,6 +28,11 @@ impl BrokerModes {
         modes
     }
 
+    /// Whether every broker runs in KRaft mode. One that was stopped for its restart does not.
+    pub fn are_all_back(&self) -> bool {
+        self.remaining.is_empty() && self.fenced.is_empty()
+    }
+
     /// For example "1 of 3 brokers in KRaft mode; still to be restarted: 1, 2"; `None` if no broker is registered.
     pub fn line(&self) -> Option<String> {
         let (done, all) = (self.in_kraft_mode.len(), self.in_kraft_mode.len() + self.remaining.len());
@@ -58,5 +63,9 @@ mod tests {
         let line = BrokerModes::of(&delta.apply(Position::START, TimestampMs(0))).line();
         assert_eq!(line.unwrap(), "1 of 3 brokers in KRaft mode; still to be restarted: 2, 10; down or starting: 1");
         assert_eq!(BrokerModes::of(&MetadataImage::empty()).line(), None);
+        let all_back = |remaining: &[i32], fenced: &[i32]| {
+            BrokerModes { in_kraft_mode: vec![1], remaining: remaining.into(), fenced: fenced.into() }.are_all_back()
+        };
+        assert_eq!([all_back(&[], &[]), all_back(&[2], &[2]), all_back(&[], &[1])], [true, false, false]);
     }
 }

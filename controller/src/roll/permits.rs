@@ -21,6 +21,17 @@ impl Permits {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn valid(&self, now: Instant, is_back: impl Fn(i32) -> bool) -> MutexGuard<'_, BTreeMap<i32, (Instant, String)>> {
+        let mut held = self.held();
+        held.retain(|id, (since, _)| now - *since < VALID && !is_back(*id));
+        held
+    }
+
+    /// The brokers that operators may restart now, each with its operator. `is_back` is as in [`Self::give`].
+    pub(crate) fn holders(&self, now: Instant, is_back: impl Fn(i32) -> bool) -> BTreeMap<i32, String> {
+        self.valid(now, is_back).iter().map(|(id, (_, holder))| (*id, holder.clone())).collect()
+    }
+
     /// Renews the permits that `by` has for these brokers; false if one of them is missing.
     pub(crate) fn renew(&self, brokers: &[i32], by: &str, now: Instant) -> bool {
         let mut held = self.held();
@@ -45,8 +56,7 @@ impl Permits {
         now: Instant,
         is_back: impl Fn(i32) -> bool,
     ) -> Result<(), Failure> {
-        let mut held = self.held();
-        held.retain(|id, (since, _)| now - *since < VALID && !is_back(*id));
+        let mut held = self.valid(now, is_back);
         let others = held.iter().filter(|(id, (_, holder))| match brokers.contains(id) {
             true => holder != by,
             false => !are_down,
@@ -111,6 +121,7 @@ mod tests {
         assert!(give("one@ops", 0) && permits.renew(&[2], "one@ops", began + MINUTE * 9));
         assert!(!permits.renew(&[2], "two@ops", began) && !permits.renew(&[2, 3], "one@ops", began));
         assert!(!give("two@ops", 18), "it was renewed");
+        assert_eq!(permits.holders(began + MINUTE * 18, |_| false), [(2, "one@ops".to_owned())].into());
         permits.take_back("one@ops");
         assert!(give("two@ops", 18));
         assert!(!permits.renew(&[2], "two@ops", began + MINUTE * 28), "it has expired");

@@ -59,7 +59,8 @@ impl Controller {
                 .next("`zk2kraft go` returns once they have, or once they have their own controller back"));
         }
         if status.state == State::DualWrite || image.zk_migration_state() == ZkMigrationState::PostMigration {
-            let report = RollReport::of(&image, status.brokers.keys().copied(), question);
+            let mut report = RollReport::of(&image, status.brokers.keys().copied(), question);
+            report.permitted = self.permits.holders(Instant::now(), |id| report.in_kraft_mode.contains(&id));
             let Some(restarts) = &self.restarts else { return Ok(report.waiting_also_for(self.lacks())) };
             if question.despite_listeners {
                 restarts.accept(&image);

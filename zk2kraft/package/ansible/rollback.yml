@@ -63,8 +63,10 @@
   gather_facts: false
   become: true
   tasks:
+    # Before the first restart there is nothing to wait for, and before `go` no controller could say so.
     - ansible.builtin.import_tasks: tasks/in-sync.yml
       run_once: true
+      when: groups.brokers | map('extract', hostvars, ['kept', 'stat', 'exists']) is any
 
     - name: Keep the controller from starting with its machine
       ansible.builtin.systemd: {name: "zk2kraft@{{ node_id }}", enabled: false}

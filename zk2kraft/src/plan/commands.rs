@@ -1,6 +1,10 @@
 //! The commands of a runbook, and the ports that they open.
 
+use kafka_config::SecurityProtocol;
+use kafka_config::kraft_mode::PROTOCOL_MAP;
+
 use super::Known;
+use crate::cli::CONTROLLER;
 
 /// The controllers' ports: for each other, for brokers in ZooKeeper mode, and for brokers in KRaft mode. Those for the
 /// listeners of clients follow the last one.
@@ -8,6 +12,12 @@ const QUORUM: u16 = 9090;
 const ONE_RESTART: u16 = 9092;
 const KRAFT: u16 = 9093;
 const METRICS: u16 = 9404;
+
+/// The controllers' file, if the operator has named none.
+const FILE: &str = "/etc/zk2kraft/kafka.properties";
+
+/// Where the release is that brokers are restarted with.
+pub(super) const RELEASE: &str = "/opt/kafka_2.13-4.4.0";
 
 impl Known {
     /// A verb that asks the controllers.
@@ -42,11 +52,37 @@ impl Known {
     }
 
     pub(super) fn is_secured(&self) -> bool {
-        self.listeners.values().any(|protocol| protocol.sasl || protocol.tls)
+        self.own_protocol().sasl || self.listeners.values().any(|protocol| protocol.sasl || protocol.tls)
     }
 
     fn has_tls(&self) -> bool {
-        self.listeners.values().any(|protocol| protocol.tls)
+        self.listeners.values().copied().chain(self.written(CONTROLLER)).any(|protocol| protocol.tls)
+    }
+
+    /// The protocol of a listener in the controllers' file, if it has one.
+    fn written(&self, listener: &str) -> Option<SecurityProtocol> {
+        SecurityProtocol::in_map(self.choices.protocol_map.as_deref(), listener).ok().flatten()
+    }
+
+    /// The controllers' own listener has TLS whenever they have a certificate.
+    fn own_protocol(&self) -> SecurityProtocol {
+        SecurityProtocol { tls: self.has_tls(), sasl: self.written(CONTROLLER).is_some_and(|it| it.sasl) }
+    }
+
+    /// What the controllers' file lacks, if [`Self::migrate`] would be refused with it.
+    pub(super) fn lacking_in_file(&self) -> Option<String> {
+        let between = self.inter_broker_listener.iter().filter(|_| !self.choices.migration_mode);
+        let theirs = between.chain(self.client_listeners().map(|(name, _)| name));
+        let theirs = theirs.filter_map(|name| Some((name.as_str(), *self.listeners.get(name)?)));
+        let needed: Vec<_> = [(CONTROLLER, self.own_protocol())].into_iter().chain(theirs).collect();
+        let is_wrong = |(name, protocol): &(&str, SecurityProtocol)| match self.written(name) {
+            Some(written) => written != *protocol,
+            None => *name != CONTROLLER && *protocol != SecurityProtocol::PLAINTEXT,
+        };
+        let map: Vec<_> = needed.iter().map(|(name, protocol)| format!("{name}:{protocol}")).collect();
+        let file =
+            if self.choices.has_file { "the file of `--zookeeper-config`".to_owned() } else { format!("`{FILE}`") };
+        needed.iter().any(is_wrong).then(|| format!("{file} has `{PROTOCOL_MAP}={}`", map.join(",")))
     }
 
     /// The command of each controller.
@@ -56,6 +92,9 @@ impl Known {
             |port| controllers.iter().map(|(id, host)| format!("{id}@{host}:{port}")).collect::<Vec<_>>().join(",");
         let mut shared =
             format!("{} --quorum-voters {} --broker-voters {}", self.cluster_flags(), at(QUORUM), at(KRAFT));
+        if !self.choices.has_file && self.lacking_in_file().is_some() {
+            shared += &format!(" --zookeeper-config {FILE}");
+        }
         if !self.choices.migration_mode {
             shared += &format!(" --one-restart {}", at(ONE_RESTART));
         }
@@ -86,7 +125,7 @@ impl Known {
     pub(super) fn roll(&self) -> String {
         format!(
             "{} --at-once {} --config 'ssh {{host}} sudo cat /etc/kafka/server.properties' \
-             --restart 'ssh {{host}} sudo restart-in-kraft-mode'",
+             --restart 'ssh {{host}} sudo restart-in-kraft-mode {RELEASE}'",
             self.asking("roll"),
             self.choices.at_once.max(1)
         )

@@ -35,6 +35,10 @@ pub struct Choices {
     pub controllers_flags: String,
     /// The flags with which they find ZooKeeper.
     pub zookeeper_flags: String,
+    /// Whether these name a file for the controllers.
+    pub has_file: bool,
+    /// `listener.security.protocol.map` in that file.
+    pub protocol_map: Option<String>,
     /// `--broker-client-config`, if it was given.
     pub client_flag: String,
     /// `--metadata-version`, unless it is the default.
@@ -58,6 +62,10 @@ pub struct Known {
     pub choices: Choices,
     /// How far the migration is.
     pub reached: Reached,
+    /// Whether some controllers of the quorum don't run.
+    pub lacks_controllers: bool,
+    /// Whether the takeover is on trial, or not proved yet.
+    pub is_taking_over: bool,
     /// The brokers in the controllers' log.
     pub modes: BrokerModes,
     /// How many causes `preflight` has for a refusal.
@@ -106,7 +114,7 @@ impl Known {
         let question = RollQuestion { at_once: self.choices.at_once, min_in_sync, ..RollQuestion::default() };
         self.partitions = image.topics().partition_count();
         self.schedule = schedule(image, &self.racks, &question);
-        let with_replicas = image.topics().all_partitions().flat_map(|(_, it)| it.replicas.iter().map(|id| id.0));
+        let with_replicas = image.topics().tally().brokers().map(|id| id.0);
         let mut away: BTreeSet<i32> = with_replicas.chain(self.modes.remaining.iter().copied()).collect();
         away.retain(|id| !self.racks.contains_key(id) && !self.modes.in_kraft_mode.contains(id));
         self.away = away.into_iter().collect();

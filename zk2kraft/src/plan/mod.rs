@@ -45,7 +45,7 @@ pub struct Step {
     /// What is done.
     pub what: String,
     /// What must hold before it.
-    pub requires: &'static str,
+    pub requires: String,
     /// The commands to type.
     pub commands: Vec<String>,
     /// What clients notice.

@@ -1,5 +1,6 @@
 //! The steps of a migration. Times and memory are rounded up from the measurements in `docs/proof.md`.
 
+use super::commands::RELEASE;
 use super::{Known, Need, Reached, Restart, Runbook, State, Step, When, in_hours};
 
 pub(crate) const HALF_WAY: &str = "You can stop after any broker and go on days later, as long as ZooKeeper and the \
@@ -29,7 +30,7 @@ impl Step {
     /// A step that changes nothing in the cluster.
     fn new(when: When, state: State, what: impl Into<String>, commands: Vec<String>) -> Self {
         let back = "nothing was changed".to_owned();
-        Self { when, what: what.into(), requires: "", commands, clients: "nothing", back, minutes: 0, state }
+        Self { when, what: what.into(), requires: String::new(), commands, clients: "nothing", back, minutes: 0, state }
     }
 }
 
@@ -76,26 +77,28 @@ impl Known {
             (0, Some(_)) => (State::Done, "Check the cluster"),
         };
         let start = "Start a controller on each machine. They read ZooKeeper, and write nothing";
+        let requires = "the machines, ports and accounts are there; docs/install.md shows how to run this as a service";
+        let (started, requires) = match (self.reached, self.lacking_in_file()) {
+            (Reached::Nothing, Some(lacking)) => (State::Blocked, format!("{lacking}; {requires}")),
+            (Reached::Controllers, _) if self.lacks_controllers => (State::Open, requires.to_owned()),
+            _ => (self.state(Reached::Controllers), requires.to_owned()),
+        };
         vec![
             step(checked, check, vec![self.preflight()]),
             step(State::Unknown, "Rehearse the migration and the way back, in memory", vec![self.checking("rehearse")]),
-            Step {
-                requires: "the machines, ports and accounts are there; docs/install.md shows how to run this as a service",
-                back: "stop the controllers".to_owned(),
-                ..step(self.state(Reached::Controllers), start, self.migrate())
-            },
+            Step { requires, back: "stop the controllers".to_owned(), ..step(started, start, self.migrate()) },
         ]
     }
 
     fn takeover(&self) -> Vec<Step> {
-        let state = self.state(Reached::DualWrite);
+        let state = if self.is_taking_over { State::Open } else { self.state(Reached::DualWrite) };
         let backup = format!("zk2kraft backup{} --to zookeeper.backup", self.choices.zookeeper_flags);
         let copy_minutes = 1 + self.partitions as u64 / 500_000;
         if self.choices.migration_mode {
             let what = "Restart each broker with migration settings (docs/migration-mode.md). After the last one the \
                         controllers take over";
             return vec![Step {
-                requires: "before each restart, every replica is in sync",
+                requires: "before each restart, every replica is in sync".to_owned(),
                 clients: OF_A_RESTART,
                 back: "`zk2kraft rollback`, then restart the brokers without these settings, which takes as long again"
                     .to_owned(),
@@ -108,13 +111,13 @@ impl Known {
         let what = "Take over: the metadata is copied, and from then on every change goes to ZooKeeper and to the log";
         vec![
             Step {
-                requires,
+                requires: requires.to_owned(),
                 clients: OF_A_TAKEOVER,
                 back: "it goes back by itself".to_owned(),
                 ..Step::new(When::Before, State::Unknown, trial, self.early(vec![self.asking("go --trial 60")]))
             },
             Step {
-                requires,
+                requires: requires.to_owned(),
                 clients: OF_A_TAKEOVER,
                 back: ROLLBACK.to_owned(),
                 minutes: copy_minutes,
@@ -167,10 +170,12 @@ impl Known {
             0 => String::new(),
             done => format!("{} now, and ", in_hours(minutes(done))),
         };
-        let what = format!("Restart each of the {all} brokers in KRaft mode, as Kafka 4 if you like");
+        let what = format!("Restart each of the {all} brokers in KRaft mode, as Kafka 4");
         Step {
-            requires: "each broker's machine has `restart-in-kraft-mode` (docs/cli/roll.md); before each restart every \
-                       replica is in sync, which `roll` checks",
+            requires: format!(
+                "each broker's machine has `restart-in-kraft-mode` (docs/cli/roll.md), and Kafka 4 or 3.9 in `{RELEASE}` or \
+                 the folder that you name there; before each restart every replica is in sync, which `roll` checks"
+            ),
             clients: OF_A_RESTART,
             back: format!(
                 "{RETURN_BROKERS}. One by one that takes {now}{} after the last broker",
@@ -193,12 +198,12 @@ impl Known {
         let has_started = if self.reached == Reached::HandedOver { State::Unknown } else { State::Open };
         vec![
             Step {
-                requires: "every broker runs in KRaft mode, and you no longer want to go back",
+                requires: "every broker runs in KRaft mode, and you no longer want to go back".to_owned(),
                 back: "there is none".to_owned(),
                 ..step(self.state(Reached::Finalized), finalize, vec![self.asking("finalize")])
             },
             Step {
-                requires: "Kafka 4 is installed on the controllers' machines",
+                requires: "Kafka 4 is installed on the controllers' machines".to_owned(),
                 clients,
                 back: "`hand-over --undo` on each machine, then start the controllers again: a minute".to_owned(),
                 ..step(
@@ -208,7 +213,8 @@ impl Known {
                 )
             },
             Step {
-                requires: "Kafka's user owns the directory and its parent: `chown -R kafka: /var/lib/zk2kraft`",
+                requires: "Kafka's user owns the directory and its parent: `chown -R kafka: /var/lib/zk2kraft`"
+                    .to_owned(),
                 back: "there is none".to_owned(),
                 ..step(
                     has_started,

@@ -11,6 +11,8 @@ fn known() -> Known {
         controllers: vec![(3000, "a".to_owned()), (3001, "b".to_owned())],
         controllers_flags: " --data-dir a,b:/d".to_owned(),
         zookeeper_flags: " --zookeeper z:2181/kafka".to_owned(),
+        has_file: true,
+        protocol_map: Some("CLIENTS:SSL".to_owned()),
         client_flag: " --broker-client-config c".to_owned(),
         version_flag: " --metadata-version 3.8".to_owned(),
         files_flags: " --broker-config 1.properties".to_owned(),
@@ -47,6 +49,8 @@ fn a_step_is_done_only_if_the_cluster_shows_it() {
         ("no broker answered", Known { inter_broker_listener: None, ..known() }, "!? ?     "),
         ("a broker can't be spared", Known { schedule: needed, ..known() }, "x? ? !   "),
         ("the controllers run", Known { reached: Controllers, ..known() }, "x?x?     "),
+        ("one of them does not", Known { reached: Controllers, lacks_controllers: true, ..known() }, "x? ?     "),
+        ("a trial", Known { reached: DualWrite, is_taking_over: true, ..known() }, "x?x?     "),
         ("its own migration is no blocker", Known { reached: DualWrite, blockers: 1, ..known() }, "x?x?x    "),
         ("one was down all the time", Known { away: vec![4], ..restarted(DualWrite, &[]) }, "x?x?x    "),
         ("one died after its restart", restarted(DualWrite, &[2]), "x?x?x!   "),
@@ -57,6 +61,23 @@ fn a_step_is_done_only_if_the_cluster_shows_it() {
         let marks: String = Runbook::of(&known).steps.iter().map(|step| &step.state.mark()[1..2]).collect();
         assert_eq!(marks, expected, "{what}");
     }
+}
+
+#[test]
+fn controllers_are_not_started_with_a_file_that_they_would_refuse() {
+    for (map, lacking) in [
+        ("CLIENTS:SSL", None),
+        ("CLIENTS:SSL,CONTROLLER:SASL_SSL", None),
+        ("", Some("CONTROLLER:SSL,INTERNAL:PLAINTEXT,CLIENTS:SSL`")),
+        ("CLIENTS:SSL,CONTROLLER:SASL_PLAINTEXT", Some("CONTROLLER:SASL_SSL,INTERNAL:PLAINTEXT,CLIENTS:SSL`")),
+    ] {
+        let choices = Choices { protocol_map: Some(map.to_owned()), ..known().choices };
+        let start = Runbook::of(&Known { choices, ..known() }).steps.swap_remove(2);
+        assert_eq!(start.state, if lacking.is_some() { State::Blocked } else { State::Open }, "{map}");
+        assert!(lacking.is_none_or(|line| start.requires.contains(line)), "{}", start.requires);
+    }
+    let without = Known { choices: Choices { has_file: false, protocol_map: None, ..known().choices }, ..known() };
+    assert!(Runbook::of(&without).steps[2].commands[0].contains(" --zookeeper-config /etc/zk2kraft/kafka.properties"));
 }
 
 #[test]

@@ -50,7 +50,7 @@ impl Step {
 
     /// What to know before it, each with a name.
     pub(crate) fn notes(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        let notes = [("only if", self.requires), ("clients notice", self.clients), ("way back", &self.back)];
+        let notes = [("only if", &self.requires[..]), ("clients notice", self.clients), ("way back", &self.back)];
         notes.into_iter().filter(|(_, text)| !text.is_empty())
     }
 }

@@ -35,7 +35,7 @@ impl Target {
     ///
     /// # Errors
     /// It names something that is not known of the broker, or that a shell would not take as a word.
-    fn insert(&self, command: &str) -> Result<String, Failure> {
+    pub(super) fn insert(&self, command: &str) -> Result<String, Failure> {
         let values =
             [("{broker}", Some(self.id.to_string())), ("{host}", self.host.clone()), ("{rack}", self.rack.clone())];
         let mut inserted = command.to_owned();

@@ -40,7 +40,7 @@ use crate::restart::disks::Disks;
 use crate::restart::prepare::{Checks, Prepared, prepare};
 
 /// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
-/// controller has to go through all partitions for each.
+/// controller may have to go through many partitions for each.
 const PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_TIMES: u32 = 10;
 const PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -91,13 +91,23 @@ pub(crate) struct Roll<'a> {
     /// Who restarts them. It has the process, because an earlier one may still be restarting a broker.
     by: String,
     has_told_of_interrupt: Cell<bool>,
+    /// Whether a restart command was left running.
+    command_runs: Cell<bool>,
 }
 
 impl<'a> Roll<'a> {
     pub(crate) fn new(args: &'a ControllersArgs, order: RollOrder, interrupt: &'a Interrupt, shell: &'a Shell) -> Self {
         let by = format!("{} (process {})", operator(), std::process::id());
         let controllers = Controllers::new(args);
-        Self { controllers, order, interrupt, shell, by, has_told_of_interrupt: Cell::new(false) }
+        Self {
+            controllers,
+            order,
+            interrupt,
+            shell,
+            by,
+            has_told_of_interrupt: Cell::new(false),
+            command_runs: Cell::new(false),
+        }
     }
 
     /// Reads and converts the configuration of every broker that is to be restarted, before the first one is. Returns how
@@ -148,6 +158,9 @@ impl<'a> Roll<'a> {
             let reasons = unavailable.into_iter().map(|it| it.reason());
             return Err(too_few_replicas("no broker was restarted, because some can't be spared", reasons));
         }
+        for reason in &roll.waiting_for {
+            self.shell.note(format_args!("no running broker can be restarted yet: {reason}"));
+        }
         Ok(remaining.len())
     }
 
@@ -156,6 +169,16 @@ impl<'a> Roll<'a> {
     /// # Errors
     /// A broker was not restarted, or is not back in time; no further one is restarted then. Or a stop was requested.
     pub(crate) async fn run(&self) -> Result<Rolled, Failure> {
+        let rolled = self.restart_all().await;
+        // Otherwise the next run, which is another process, would wait until this one's permits expire.
+        if rolled.is_err() && !self.command_runs.get() {
+            let returned = self.controllers.ask::<()>(&Request::ReturnPermits { by: self.by.clone() }).await;
+            tracing::debug!("the permits were returned: {returned:?}");
+        }
+        rolled
+    }
+
+    async fn restart_all(&self) -> Result<Rolled, Failure> {
         let (mut rolled, mut pace, mut warned) = (Rolled::default(), Pace::default(), BTreeSet::new());
         let (mut restarted, mut began) = (BTreeSet::new(), Instant::now());
         let (mut waits, mut renewed) = (Waits::begin(began), began);
@@ -166,7 +189,7 @@ impl<'a> Roll<'a> {
                 Err(failure) => (vec![failure.to_string()], self.order.within),
                 Ok(roll) => {
                     rolled.in_kraft_mode.clone_from(&roll.in_kraft_mode);
-                    rolled.remaining.clone_from(&roll.remaining);
+                    rolled.remaining = [&roll.remaining[..], &roll.not_registered].concat();
                     for warning in roll.renewed.iter().filter(|it| !warned.contains(*it)).cloned().collect::<Vec<_>>() {
                         self.shell.say_with_time(format_args!("WARNING: {warning}"));
                         warned.insert(warning);
@@ -188,11 +211,9 @@ impl<'a> Roll<'a> {
                         rolled.restarted.extend(ids);
                         waits = Waits::begin(Instant::now());
                     }
-                    if restarted.is_empty() && self.interrupt.is_requested() {
-                        return Err(interrupted(&rolled));
-                    }
-                    match next_step(&roll, &self.order.question, &restarted)? {
+                    match next_step(&roll, &self.order.question, &restarted, self.interrupt.is_requested())? {
                         Step::Done => return Ok(rolled),
+                        Step::Stop => return Err(interrupted(&roll)),
                         Step::Stuck(reasons) => {
                             return Err(too_few_replicas("none of the brokers that remain can be spared", reasons));
                         }
@@ -264,6 +285,7 @@ impl<'a> Roll<'a> {
                 () = self.pause(PAUSE) => {}
             }
             if began.elapsed() >= self.order.within {
+                self.command_runs.set(true);
                 return Err(Failure::blocked(format!(
                     "{names} still being restarted after {}",
                     in_words(began.elapsed())
@@ -279,8 +301,6 @@ impl<'a> Roll<'a> {
         };
         let failures: Vec<Failure> = ended.into_iter().filter_map(Result::err).collect();
         let Some(first) = failures.first() else { return Ok(()) };
-        let returned = self.controllers.ask::<()>(&Request::ReturnPermits { by: self.by.clone() }).await;
-        tracing::debug!("the permits were returned: {returned:?}");
         let failure = Failure::failed(first.what()).whys(first.reasons().iter().cloned());
         let others = failures.iter().skip(1).map(ToString::to_string);
         Err(first.steps().iter().cloned().fold(failure.whys(others), Failure::next))
@@ -290,6 +310,7 @@ impl<'a> Roll<'a> {
     async fn prepare(&self, id: NodeId) -> Result<Ready, Failure> {
         let before: BeforeRestart = self.controllers.ask(&Request::BeforeRestart { broker: id.0 }).await?;
         let target = Target::new(id, &before);
+        target.insert(&self.order.restart)?;
         let old = target.read_config(&self.order.config).await?;
         let min_in_sync = old.min_in_sync();
         if old.get("process.roles").is_some() {
@@ -364,10 +385,18 @@ fn too_few_replicas(what: &str, reasons: impl IntoIterator<Item = String>) -> Fa
         .next("give the partitions another replica with kafka-reassign-partitions, or go on with --despite-partitions")
 }
 
-fn interrupted(rolled: &Rolled) -> Failure {
-    Failure::failed("interrupted")
-        .why(format!("{} brokers are in KRaft mode, {} remain", rolled.in_kraft_mode.len(), rolled.remaining.len()))
-        .next("run the same command again to go on; the cluster can stay like this for days")
+fn interrupted(roll: &RollReport) -> Failure {
+    let failure = Failure::failed("interrupted").why(format!(
+        "{} brokers are in KRaft mode, {} remain",
+        roll.in_kraft_mode.len(),
+        roll.remaining.len()
+    ));
+    match roll.away.is_empty() {
+        true => failure.next("run the same command again to go on; the cluster can stay like this for days"),
+        false => failure
+            .why(format!("{} down", are(&roll.away)))
+            .next("run the same command again: it first starts the brokers that are down"),
+    }
 }
 
 fn listed(ids: &[i32]) -> String {

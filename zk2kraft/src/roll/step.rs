@@ -12,6 +12,8 @@ use crate::restart::back::{NOT_REGISTERED, missing};
 pub(crate) enum Step {
     /// Every broker that was meant runs in KRaft mode, and everything is in sync.
     Done,
+    /// End the roll, as the operator has asked.
+    Stop,
     /// Restart these brokers, all at the same time, or start them if they are down.
     Restart(BTreeSet<i32>),
     /// Wait. Each reason passes by itself, or an operator fixes it.
@@ -20,15 +22,24 @@ pub(crate) enum Step {
     Stuck(Vec<String>),
 }
 
-/// The next step. `restarted` are the brokers that this roll has restarted, and that are not back yet.
+/// The next step. `restarted` are the brokers that this roll has restarted, and that are not back yet. After an
+/// interrupt it waits for them, unless another broker is down, without which they can't get in sync.
 ///
 /// # Errors
 /// One of them is unknown.
-pub(crate) fn next_step(roll: &RollReport, meant: &RollQuestion, restarted: &BTreeSet<i32>) -> Result<Step, Failure> {
+pub(crate) fn next_step(
+    roll: &RollReport,
+    meant: &RollQuestion,
+    restarted: &BTreeSet<i32>,
+    is_interrupted: bool,
+) -> Result<Step, Failure> {
     let among = |ids: &[i32]| -> BTreeSet<i32> { ids.iter().copied().filter(|id| meant.is_about(*id)).collect() };
     // A broker that is down can be started at any time, because that takes no replica offline. One may be down because
     // an earlier roll was interrupted.
     let down = &among(&roll.away) - restarted;
+    if is_interrupted && (restarted.is_empty() || !down.is_empty()) {
+        return Ok(Step::Stop);
+    }
     if !down.is_empty() {
         return Ok(Step::Restart(down));
     }
@@ -112,8 +123,13 @@ mod tests {
         ];
         for (what, roll, among, restarted, expected) in rows {
             let meant = RollQuestion { among: ids(among), ..RollQuestion::default() };
-            assert_eq!(next_step(roll, &meant, &ids(restarted)).unwrap(), expected, "{what}");
+            assert_eq!(next_step(roll, &meant, &ids(restarted), false).unwrap(), expected, "{what}");
         }
-        assert!(next_step(&calm, &RollQuestion::default(), &ids(&[77])).is_err());
+        let interrupted = |roll, restarted| next_step(roll, &RollQuestion::default(), &ids(restarted), true).unwrap();
+        let (one_is_away, two_are_away) = (lags(&[1]), lags(&[1, 2]));
+        assert_eq!(interrupted(&calm, &[]), Step::Stop);
+        assert!(matches!(interrupted(&one_is_away, &[1]), Wait(_)));
+        assert_eq!(interrupted(&two_are_away, &[1]), Step::Stop, "it neither starts broker 2 nor waits for it");
+        assert!(next_step(&calm, &RollQuestion::default(), &ids(&[77]), false).is_err());
     }
 }

@@ -1,5 +1,6 @@
 //! `zk2kraft connect`: the other end of a verb that runs on another machine.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use controller::control;
@@ -17,22 +18,38 @@ pub struct Args {
 
 /// The directory itself, or those in it: as a service, a controller has a folder below /var/lib/zk2kraft that is named
 /// after its id.
-fn candidates(dir: &Path) -> Vec<PathBuf> {
-    let is_data_dir = |dir: &PathBuf| dir.join("meta.properties").exists();
-    if is_data_dir(&dir.to_owned()) {
-        return vec![dir.to_owned()];
+fn candidates(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let is_data_dir = |dir: &Path| if dir.is_dir() { dir.join("meta.properties").try_exists() } else { Ok(false) };
+    if !dir.try_exists()? {
+        return Ok(Vec::new());
     }
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.map(|entry| entry.path()).filter(is_data_dir).collect()
+    if is_data_dir(dir)? {
+        return Ok(vec![dir.to_owned()]);
+    }
+    let (mut found, mut unreadable) = (Vec::new(), None);
+    for entry in std::fs::read_dir(dir)? {
+        let path = entry?.path();
+        match is_data_dir(&path) {
+            Ok(is) => found.extend(is.then_some(path)),
+            Err(error) => unreadable = Some(error),
+        }
+    }
+    // The folder may have others that are closed to us, such as lost+found.
+    unreadable.filter(|_| found.is_empty()).map_or(Ok(found), Err)
 }
 
 /// Connects standard input and output with the controller's socket, until either side ends.
 pub(crate) async fn run(args: Args) -> VerbResult {
+    let there = args.data_dir.display();
+    let candidates = candidates(&args.data_dir).map_err(|error| {
+        Failure::failed(format!("{there} can't be looked at"))
+            .because(&error)
+            .next("run this as the controller's user or as root, for example with --reach 'ssh {host} sudo'")
+    })?;
     let mut running = Vec::new();
-    for dir in candidates(&args.data_dir) {
+    for dir in candidates {
         running.extend(control::connect(&dir).await?);
     }
-    let there = args.data_dir.display();
     let stream = match (running.pop(), running.is_empty()) {
         (Some(stream), true) => stream,
         (None, _) => {

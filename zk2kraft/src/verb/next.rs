@@ -54,6 +54,9 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     };
     let roll: RollReport = leader.ask(&Request::Roll(question.clone())).await?;
     let choice = choose(&roll, asked_for.as_ref().map(|(id, _)| *id))?;
+    if matches!(choice, Choice::Restart(_)) {
+        no_other_restarts(&roll, &operator())?;
+    }
     let (broker, words) = match choice {
         Choice::Restart(id) => (Some(id), format!("broker {id} can be restarted into KRaft mode now")),
         Choice::Start(id) => (Some(id), format!("broker {id} is down, and can be started in KRaft mode now")),
@@ -131,6 +134,18 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<Choice, Failur
     }
 }
 
+/// Refuses while an operator other than `own` may restart a broker, which may go down at any moment.
+fn no_other_restarts(roll: &RollReport, own: &str) -> Result<(), Failure> {
+    let others = roll.permitted.iter().filter(|(_, holder)| *holder != own);
+    let reasons: Vec<_> = others.map(|(id, holder)| format!("{holder} restarts broker {id}")).collect();
+    if reasons.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::blocked("another broker is being restarted")
+        .whys(reasons)
+        .next("`wait` returns when it is back. If it is not restarted after all, ask again in ten minutes"))
+}
+
 /// A broker's id and configuration. If ZooKeeper has generated the id, it is only in the log directories.
 fn read(path: &Path) -> Result<(NodeId, BrokerConfig), Failure> {
     let config = BrokerConfig::read(path).map_err(|error| {
@@ -160,6 +175,13 @@ mod tests {
             waiting_for: waiting_for.iter().map(|&why| why.to_owned()).collect(),
             ..RollReport::default()
         }
+    }
+
+    #[test]
+    fn no_broker_is_named_while_another_operator_restarts_one() {
+        let roll = RollReport { permitted: [(2, "one@ops".to_owned())].into(), ..roll(&[1, 2], &[1, 2], &[]) };
+        assert!(no_other_restarts(&roll, "one@ops").is_ok());
+        assert_eq!(no_other_restarts(&roll, "two@ops").unwrap_err().reasons(), ["one@ops restarts broker 2"]);
     }
 
     #[test]

@@ -61,7 +61,7 @@ impl NightArgs {
     /// What is known before the cluster was looked at.
     ///
     /// # Errors
-    /// There are not as many machines as controllers.
+    /// There are not as many machines as controllers, or their file can't be read.
     pub(super) fn known(&self, args: &preflight::Args) -> Result<Known, Failure> {
         let ids = args.node_ids();
         let machines = match self.machines.len() {
@@ -78,7 +78,7 @@ impl NightArgs {
             controllers: ids.iter().copied().zip(machines).collect(),
             at_once: self.at_once,
             restart_minutes: self.restart_minutes.into(),
-            ..args.choices()
+            ..args.choices()?
         };
         Ok(Known { choices, ..Known::default() })
     }
@@ -131,8 +131,12 @@ async fn ask_controllers(known: &mut Known, data_dir: &Path, reach: &str) -> Res
         _ => Reached::Nothing,
     };
     if known.reached >= Reached::DualWrite {
+        // After the finalization ZooKeeper is not asked which of them run, and none can.
+        known.away.clone_from(&status.modes.remaining);
         known.modes = status.modes;
     }
+    known.is_taking_over = status.taking_over;
+    known.lacks_controllers = status.quorum.is_some_and(|quorum| !quorum.out_of_step().is_empty());
     known.choices.controllers_flags = flag("data-dir", data_dir);
     if reach != REACH {
         known.choices.controllers_flags += &flag("reach", reach);

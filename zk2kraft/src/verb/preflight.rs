@@ -107,7 +107,10 @@ impl Args {
     }
 
     /// These flags, for the commands of a plan.
-    pub(super) fn choices(&self) -> Choices {
+    ///
+    /// # Errors
+    /// The controllers' file can't be read.
+    pub(super) fn choices(&self) -> Result<Choices, Failure> {
         let ZooKeeperArgs { zookeeper, zookeeper_config } = &self.zookeeper;
         // A plan that is made from a backup does not know the address.
         let unknown = zookeeper_config.is_none().then(|| "ZOOKEEPER:2181".to_owned());
@@ -115,7 +118,9 @@ impl Args {
         let file = zookeeper_config.as_ref().map(|file| flag("zookeeper-config", file));
         let client = self.way.broker_client_config.as_ref().map(|file| flag("broker-client-config", file));
         let version = Some(self.metadata_version).filter(|it| *it != MetadataVersion::LATEST_PRODUCTION);
-        Choices {
+        Ok(Choices {
+            has_file: zookeeper_config.is_some(),
+            protocol_map: Plan::read(&self.zookeeper)?.protocol_map,
             zookeeper_flags: connect.into_iter().chain(file).collect(),
             client_flag: client.unwrap_or_default(),
             version_flag: version.map(|it| flag("metadata-version", it.to_string())).unwrap_or_default(),
@@ -123,7 +128,7 @@ impl Args {
             migration_mode: self.way.migration_mode,
             files_flags: self.broker_config.iter().map(|file| flag("broker-config", file)).collect(),
             ..Choices::default()
-        }
+        })
     }
 
     /// The ZooKeeper, if the flags name a live one.

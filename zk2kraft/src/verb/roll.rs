@@ -67,7 +67,9 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let ready = interrupt.unless_requested(roll.check()).await?;
     if args.dry_run {
         let outcome = Outcome::done().field("ready", ready);
-        return Ok(outcome.say(format!("{ready} brokers are ready to be restarted in KRaft mode; none was restarted")));
+        return Ok(
+            outcome.say(format!("the configurations of {ready} brokers are fit for KRaft mode; none was restarted"))
+        );
     }
     let rolled = roll.run().await?;
     let outcome = Outcome::done().fields(fields_of(&rolled));

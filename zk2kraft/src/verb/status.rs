@@ -141,6 +141,7 @@ async fn on_disk(data_dir: &Path) -> Result<Told, Failure> {
         partitions: image.topics().partition_count() as u64,
         brokers: Vec::new(),
         modes: BrokerModes::of(image),
+        taking_over: false,
         served: None,
         unready: Vec::new(),
         unserved_brokers: Vec::new(),

@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use controller::failure::{Failure, Fields};
 use controller::{Seal, StatusReport};
 use serde_json::json;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::directory;
 use super::status::of_one;
@@ -16,6 +16,10 @@ use crate::fleet::{ControllersArgs, members_in};
 
 /// The pause between two looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// How long `--until` waits while no controller answers. After a rollback none ever does, and the seals of controllers on
+/// other machines can't be seen.
+const UNKNOWN_MAX: Duration = Duration::from_secs(300);
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -36,7 +40,7 @@ pub struct Args {
 enum Until {
     /// Every change goes to the log and to ZooKeeper
     DualWrite,
-    /// The same, and no broker is in ZooKeeper mode any longer
+    /// The same, and every broker runs in KRaft mode
     BrokersInKraftMode,
     /// ZooKeeper is no longer needed
     Finalized,
@@ -76,7 +80,7 @@ struct View {
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let interrupt = Interrupt::listen()?;
     let zookeeper = args.zookeeper.named(shell)?;
-    let mut last = Vec::new();
+    let (mut last, mut answered) = (Vec::new(), Instant::now());
     loop {
         let looking = look(&args.controllers, zookeeper.as_ref());
         let view = tokio::select! {
@@ -86,8 +90,16 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         // The first look must succeed. Later ones may fail, for example while a controller restarts.
         let view = match view {
             Err(failure) if last.is_empty() => return Err(failure),
+            Err(failure) if args.until.is_some() && answered.elapsed() >= UNKNOWN_MAX => {
+                return Err(Failure::blocked(format!("no controller has answered for {} s", UNKNOWN_MAX.as_secs()))
+                    .why(failure.to_string())
+                    .next("run `status` on a controller's machine: it shows whether the migration was rolled back"));
+            }
             Err(failure) => View { stage: None, lines: vec![format!("the state is unknown: {failure}")] },
-            Ok(view) => view,
+            Ok(view) => {
+                answered = Instant::now();
+                view
+            }
         };
         let stage = view.stage.map(Stage::name);
         if view.lines != last {
@@ -141,7 +153,9 @@ pub(super) fn is_rolled_back(controllers: &ControllersArgs) -> Result<bool, Fail
 fn stage(status: &StatusReport) -> Option<Stage> {
     Some(match status.driver_state.as_str() {
         _ if status.zookeeper_may_go => Stage::Finalized,
-        "DUAL_WRITE" if status.lag_records == Some(0) && status.brokers.is_empty() => Stage::BrokersInKraftMode,
+        "DUAL_WRITE" if status.lag_records == Some(0) && status.brokers.is_empty() && status.modes.are_all_back() => {
+            Stage::BrokersInKraftMode
+        }
         "DUAL_WRITE" if status.lag_records == Some(0) => Stage::DualWrite,
         "ZK_GOVERNED" => Stage::ZkGoverned,
         "NOT_RUNNING" | "INACTIVE" | "BLOCKED" => return None,
