@@ -326,8 +326,11 @@ impl Controller {
         let mut next = Command::new(program()?);
         next.arg("next").arg("--data-dir").arg(&self.data_dir).arg("--broker-config").arg(asked.file);
         next.args(["--write", "-"]).arg("--kafka").arg(kafka.folder()).arg("--despite-partitions").args(&asked.flags);
-        let printed = next.output().await.map_err(|error| Failure::failed("can't run `next`").because(&error))?.stdout;
-        if printed == fs::read(asked.new).map_err(Failure::unwritten(asked.new))? {
+        let ended = next.output().await.map_err(|error| Failure::failed("can't run `next`").because(&error))?;
+        if !ended.status.success() {
+            return Err(Failure::failed("`next --write -` fails").why(String::from_utf8_lossy(&ended.stderr).trim()));
+        }
+        if ended.stdout == fs::read(asked.new).map_err(Failure::unwritten(asked.new))? {
             return Ok(());
         }
         Err(Failure::failed("`next --write -` prints something else than it writes into a file"))
