@@ -33,9 +33,14 @@ pub fn prompts(fitness: &ClusterFitness<'_>, brokers: &BTreeSet<NodeId>) -> Prom
     let mut best: BTreeMap<NodeId, Prompt<'_>> = BTreeMap::new();
     let mut share_nothing = brokers.clone();
     let is_alive = |id: &NodeId| image.cluster().broker(*id).is_some_and(|broker| !broker.fenced);
-    // The search ends for a broker as soon as a partition is found that does no harm.
+    // The search ends for a broker as soon as a partition is found that does no harm as far as the log shows. It begins
+    // where most replicas are, because the brokers' files may ask for more in-sync replicas than the log does.
     let mut searching = brokers.clone();
-    for (place, now) in image.topics().all_partitions() {
+    let topics = image.topics();
+    let partitions = topics.tally().topics_most_replicated_first().flat_map(|topic_id| {
+        topics.partitions(topic_id).map(move |(partition, now)| (TopicPartition { topic_id, partition }, now))
+    });
+    for (place, now) in partitions {
         if searching.is_empty() && share_nothing.is_empty() {
             break;
         }
@@ -120,7 +125,9 @@ fn needed(image: &MetadataImage, place: TopicPartition) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::record::ZkMigrationState;
+    use metadata_core::id::TopicId;
+    use metadata_core::record::{PartitionRecord, TopicRecord, ZkMigrationState};
+    use metadata_core::uuid::Uuid;
 
     use super::*;
     use crate::decide::testkit::{broker, found, ids, image, partition};
@@ -170,5 +177,22 @@ mod tests {
             prompts(&fitness, &ids(&[1, 4]).into_iter().collect()).share_nothing,
             ids(&[4]).into_iter().collect()
         );
+    }
+
+    /// With `min.insync.replicas=3` in the brokers' files, writers to the partition with three replicas would pause.
+    #[test]
+    fn a_topic_with_five_replicas_is_taken_before_one_with_three_whichever_has_the_lower_id() {
+        for topic_id in [6, 8].map(|most| TopicId(Uuid::from_u64_pair(most, 1))) {
+            let five = [1, 2, 3, 4, 5];
+            let topics: [MetadataRecord; 3] = [
+                partition(0, &[1, 2, 3], &[1, 2, 3], 1).into(),
+                TopicRecord { name: "wide".into(), topic_id, ..TopicRecord::default() }.into(),
+                PartitionRecord { topic_id, ..partition(0, &five, &five, 1) }.into(),
+            ];
+            let image = image(ZkMigrationState::Migration, five.map(|id| broker(id).into()).into_iter().chain(topics));
+            let found = prompts(&ClusterFitness { image: &image, in_zookeeper: None }, &[NodeId(1)].into());
+            let MetadataRecord::PartitionChange(change) = &found.records[&NodeId(1)] else { panic!("{found:?}") };
+            assert_eq!(change.topic_id, topic_id);
+        }
     }
 }

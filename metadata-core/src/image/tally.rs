@@ -34,6 +34,11 @@ impl PartitionTally {
         self.sizes.0.keys().take_while(move |(size, _)| *size <= max_inclusive).map(|(_, topic)| *topic)
     }
 
+    /// All topics, beginning with those whose partitions have the most replicas. A topic may come several times.
+    pub fn topics_most_replicated_first(&self) -> impl Iterator<Item = TopicId> {
+        self.sizes.0.keys().rev().map(|(_, topic)| *topic)
+    }
+
     /// The partitions that have no leader, are being reassigned, or are under-replicated, by topic id and number.
     pub fn unsettled(&self) -> impl Iterator<Item = TopicPartition> {
         self.unsettled.iter().copied()
@@ -160,6 +165,8 @@ mod tests {
                 let small = all().filter(|(_, it)| it.replicas.len() <= size).map(|(key, _)| key.topic_id);
                 prop_assert_eq!(tally.topics_with_replicas(size).collect::<BTreeSet<_>>(), small.collect::<BTreeSet<_>>());
             }
+            let sizes: BTreeSet<_> = all().map(|(key, it)| (it.replicas.len(), key.topic_id)).collect();
+            prop_assert!(tally.topics_most_replicated_first().eq(sizes.into_iter().rev().map(|(_, topic)| topic)));
             let mut anew = PartitionTally::default();
             all().for_each(|(key, it)| anew.follow(key, None, Some(it)));
             prop_assert_eq!(tally, &anew);
