@@ -98,7 +98,7 @@ fn give_up(
     now: &PartitionRegistration,
     unclean: bool,
 ) -> Result<Option<PartitionChangeRecord>, Refused> {
-    if now.adding_replicas.is_empty() && now.removing_replicas.is_empty() {
+    if !now.is_being_reassigned() {
         return Err(Refused::new(KafkaError::NoReassignmentInProgress, "this partition is not being reassigned"));
     }
     let stays = |id: &NodeId| !now.adding_replicas.contains(id);

@@ -8,6 +8,7 @@ mod together;
 
 pub use self::look::{RollQuestion, RollReport, Standing, without_spare_replica};
 pub(crate) use self::permits::Permits;
+pub use self::permits::another_restart;
 pub use self::restarts::BeforeRestart;
 pub(crate) use self::restarts::Restarts;
 pub use self::together::{Schedule, schedule};

@@ -12,6 +12,14 @@ use crate::failure::Failure;
 /// How long a permit is valid. An operator who needs longer asks again.
 const VALID: Duration = Duration::from_secs(600);
 
+/// The refusal of a restart while other operators have a permit. Each reason names one of them, and the broker.
+pub fn another_restart(reasons: Vec<String>) -> Failure {
+    Failure::blocked("another broker is being restarted").whys(reasons).next(format!(
+        "`wait` returns when it is back. If it is not restarted after all, ask again {} minutes after it was allowed",
+        VALID.as_secs() / 60
+    ))
+}
+
 /// The permits of an active controller: brokers, since when they may be restarted, and by whom.
 #[derive(Debug, Default)]
 pub(crate) struct Permits(Mutex<BTreeMap<i32, (Instant, String)>>);
@@ -68,10 +76,7 @@ impl Permits {
             held.extend(brokers.iter().map(|id| (*id, (now, by.to_owned()))));
             return Ok(());
         }
-        Err(Failure::blocked("another broker is being restarted").whys(reasons).next(format!(
-            "`wait` returns when it is back. If it is not restarted after all, ask again {} minutes after it was allowed",
-            VALID.as_secs() / 60
-        )))
+        Err(another_restart(reasons))
     }
 
     /// Forgets what `by` was allowed to do.

@@ -180,14 +180,13 @@ pub(super) fn partitions(image: &MetadataImage, there: BTreeSet<NodeId>) -> Vec<
         for id in partition.replicas.iter().filter(|id| !there.contains(id)) {
             absent.entry(*id).or_default().add(name);
         }
-        let PartitionRegistration { replicas, isr, adding_replicas, removing_replicas, leader, .. } =
-            partition.as_ref();
+        let PartitionRegistration { replicas, isr, leader, .. } = partition.as_ref();
         if leader.is_none() {
             offline.add(name);
         } else if !replicas.iter().all(|id| isr.contains(id)) {
             behind.add(name);
         }
-        if !adding_replicas.is_empty() || !removing_replicas.is_empty() {
+        if partition.is_being_reassigned() {
             moving.add(name);
         }
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use controller::audit::operator;
 use controller::control::Request;
 use controller::failure::Failure;
-use controller::roll::{BeforeRestart, RollQuestion, RollReport, Standing};
+use controller::roll::{BeforeRestart, RollQuestion, RollReport, Standing, another_restart};
 use kafka_config::BrokerConfig;
 use metadata_core::id::NodeId;
 
@@ -138,12 +138,7 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<Choice, Failur
 fn no_other_restarts(roll: &RollReport, own: &str) -> Result<(), Failure> {
     let others = roll.permitted.iter().filter(|(_, holder)| *holder != own);
     let reasons: Vec<_> = others.map(|(id, holder)| format!("{holder} restarts broker {id}")).collect();
-    if reasons.is_empty() {
-        return Ok(());
-    }
-    Err(Failure::blocked("another broker is being restarted")
-        .whys(reasons)
-        .next("`wait` returns when it is back. If it is not restarted after all, ask again in ten minutes"))
+    if reasons.is_empty() { Ok(()) } else { Err(another_restart(reasons)) }
 }
 
 /// A broker's id and configuration. If ZooKeeper has generated the id, it is only in the log directories.

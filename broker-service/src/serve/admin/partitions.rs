@@ -70,9 +70,10 @@ impl Admin {
         for (name, topic_id) in image.topics().iter_by_name() {
             let is_wanted =
                 |partition: PartitionId| wanted.as_ref().is_none_or(|wanted| wanted.contains(&(name, partition.0)));
-            let ongoing = image.topics().partitions(topic_id).filter(|(partition, now)| {
-                (!now.adding_replicas.is_empty() || !now.removing_replicas.is_empty()) && is_wanted(*partition)
-            });
+            let ongoing = image
+                .topics()
+                .partitions(topic_id)
+                .filter(|(partition, now)| now.is_being_reassigned() && is_wanted(*partition));
             let partitions: Vec<_> = ongoing
                 .map(|(partition, now)| {
                     OngoingPartitionReassignment::default()
