@@ -271,8 +271,8 @@ pub enum ClaimRefusal {
         "another migration of this cluster has begun\n/migration was written by {writer}, not by this quorum (cluster \
          {}, log {}). Nothing was written.\n\
          Continue with the data directory of that migration; if its disk is full, move the directory to a larger one.\n\
-         To end that migration, run `rollback` with its directory; if that is lost, `rollback` with a path that \
-         does not exist lists what to do by hand",
+         To end that migration, run `rollback` with its directory; if that is lost, see \"Without a data \
+         directory\" in docs/cli/rollback.md",
         ours.cluster_id, ours.log_id
     )]
     ForeignMarker {

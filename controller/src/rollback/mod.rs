@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use broker_service::write::Turns;
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, Outcome};
-use metadata_core::give_back::{GiveBackPlan, GiveBackStage, RollbackKeeper};
+use metadata_core::give_back::{ControllerRole as _, GiveBackPlan, GiveBackStage, RollbackKeeper};
 use metadata_core::log::MetadataLog as _;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
@@ -460,7 +460,7 @@ pub async fn nothing_to_roll_back(
     let nobody = DataDir { path: path.to_owned(), ..DataDir::nobodys(cluster_id) };
     let version = MetadataVersion::LATEST_PRODUCTION;
     let store = zk_store(Arc::clone(&options.connector), &options.settings, nobody.quorum(), version, None);
-    let governance = metadata_core::give_back::ControllerRole::governance(&store).await.map_err(refused)?;
+    let governance = store.governance().await.map_err(refused)?;
     let mut traces = Vec::new();
     if governance.marker {
         traces.push("/migration is there: a migration was begun with another data directory".to_owned());
@@ -473,10 +473,17 @@ pub async fn nothing_to_roll_back(
             Where { cluster_id: cluster_id.to_owned(), data_dir: None, zookeeper: options.connector.describe() };
         return Ok(RollbackReport::nothing(place, &governance));
     }
+    let partitions = store.partition_epoch_max().await.map_err(refused)?;
+    let kraft = governance.controller.and_then(|(_, epoch)| epoch);
+    let epochs = [governance.epoch.map(|it| it.0), partitions.map(|it| it.0), kraft.map(|it| it.0)];
+    let raised = i64::from(epochs.into_iter().flatten().max().unwrap_or_default()) + 1;
     Err(Failure::blocked(format!("{} is not a data directory, but there is something to roll back", path.display()))
         .whys(traces)
-        .next("name the data directory of the controller that took over; if it is lost, stop that controller, delete \
-               /migration and /controller by hand, and raise /controller_epoch above the partition states' controller_epoch"))
+        .next("name the data directory of the controller that took over")
+        .next(format!(
+            "only if the directories are lost: follow \"Without a data directory\" in docs/cli/rollback.md, with epoch {raised}"
+        ))
+        .field("epoch_raised", raised))
 }
 
 /// Why no controller may start in this directory, for commands that only read; `None` if one may.

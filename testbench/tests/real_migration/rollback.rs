@@ -303,3 +303,32 @@ async fn live_brokers_that_elect_nobody_are_told_of_and_the_next_run_sees_the_el
     drop(session);
     migrates_anew(&cluster, "second").await;
 }
+
+/// The steps are those of "Without a data directory" in docs/cli/rollback.md.
+#[tokio::test]
+async fn with_a_lost_directory_nothing_is_deleted_and_the_advice_leads_to_a_new_migration() {
+    let cluster = Cluster::seeded(59).await;
+    let running = Running::start(&cluster).await;
+    running.kill().await;
+    fs::remove_dir_all(cluster.file("data")).unwrap();
+    let session = cluster.session().await;
+    let topic = session.get_children("/brokers/topics").await.unwrap().names.swap_remove(0);
+    let state = format!("/brokers/topics/{topic}/partitions/0/state");
+    let found = session.get_data(&state).await.unwrap();
+    let mut ahead: Value = serde_json::from_slice(&found.data).unwrap();
+    ahead["controller_epoch"] = 900.into();
+    session.multi(vec![ZkOp::set_data(state, ahead.to_string(), found.stat.version)]).await.unwrap();
+
+    let refused = roll_back(&cluster, &[]).await;
+    assert_eq!((refused.code, &refused.object["epoch_raised"]), (Some(3), &901.into()), "{refused:#?}");
+    let epoch = session.get_data("/controller_epoch").await.unwrap().stat.version;
+    let by_hand = vec![
+        ZkOp::set_data("/controller_epoch", "901", epoch),
+        ZkOp::delete("/migration", None),
+        ZkOp::delete("/controller", None),
+    ];
+    session.multi(by_hand).await.unwrap();
+    assert_eq!(roll_back(&cluster, &[]).await.code, Some(0));
+    let again = cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await;
+    assert_eq!(again.code, Some(0), "{again:#?}");
+}
