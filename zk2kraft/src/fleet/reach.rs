@@ -96,20 +96,27 @@ impl ControllersArgs {
         let looks = places.into_iter().map(async |place| (place.ask::<StatusReport>(&Request::Status).await, place));
         // The first that leads will do, because another machine may be off and answer late.
         let mut looks: FuturesUnordered<_> = looks.collect();
-        let mut reasons = Vec::new();
+        let (mut reasons, mut steps) = (Vec::new(), Vec::new());
         while let Some((status, place)) = looks.next().await {
             match status {
                 Ok(status) if status.quorum.as_ref().is_none_or(|quorum| quorum.leader == Some(status.node_id)) => {
                     return Ok(place);
                 }
-                Ok(status) => reasons.push(format!("controller {} at {place} does not lead", status.node_id)),
-                Err(failure) => reasons.push(format!("{place}: {failure}")),
+                Ok(status) => reasons.push(format!("{place}: controller {} does not lead", status.node_id)),
+                Err(failure) => {
+                    reasons.push(format!("{place}: {failure}"));
+                    steps = failure.steps().to_vec();
+                }
             }
         }
-        Err(Failure::blocked("no controller leads")
-            .whys(reasons)
-            .next("start the missing controllers, or wait for an election; --data-dir must name all machines")
-.next("after a rollback or a hand-over they have stopped for good: run this on one of their machines, with its directory"))
+        reasons.sort();
+        Err(steps
+            .into_iter()
+            .fold(Failure::blocked("no controller leads").whys(reasons), Failure::next)
+            .next("--data-dir must name all machines, and most of the controllers must run; an election takes seconds")
+            .next(
+                "they stop after a rollback or a hand-over: `status` on one of their machines shows whether it was one",
+            ))
     }
 }
 
@@ -198,7 +205,9 @@ impl Place {
                     Ok(Ok(answer)) => Ok(Asked::Answer(answer)),
                     Ok(Err(NoAnswer::Failed(failure))) => Err(failure),
                     Ok(Err(NoAnswer::Lost(reason))) => {
-                        let failure = not_reached(host, command, &reason, said(&mut child).await);
+                        let said = said(&mut child).await;
+                        let failure =
+                            refusal_of_connect(&said).unwrap_or_else(|| not_reached(host, command, &reason, said));
                         let unknown = "it may have done what you asked all the same: `zk2kraft status` shows it";
                         Err(if request.goes_on() { failure.why(unknown) } else { failure })
                     }
@@ -210,6 +219,19 @@ impl Place {
             }
         }
     }
+}
+
+/// The failure that `connect` has printed on another machine, if that is all that was said.
+fn refusal_of_connect(said: &str) -> Option<Failure> {
+    let mut lines = said.lines();
+    let first = lines.next()?;
+    let what = first.strip_prefix("error: ").or_else(|| first.strip_prefix("wrong usage: "))?;
+    let failure = lines.try_fold(Failure::failed(what), |failure, line| match line.trim().split_once(": ")? {
+        ("why", reason) => Some(failure.why(reason)),
+        ("next", step) => Some(failure.next(step)),
+        _ => None,
+    });
+    failure.filter(|failure| !failure.steps().is_empty())
 }
 
 fn not_reached(host: &str, command: &str, reason: &str, said: String) -> Failure {
@@ -236,5 +258,27 @@ fn start(command: &str) -> io::Result<(impl AsyncRead + AsyncWrite, Child)> {
     match (child.stdout.take(), child.stdin.take()) {
         (Some(output), Some(input)) => Ok((join(output, input), child)),
         _ => Err(io::Error::other("it has no pipes")),
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use super::*;
+
+    async fn refusal(printed: &str) -> Failure {
+        let reach = format!("zk2kraft() {{ printf '%s' '{printed}' >&2; exit 1; }};");
+        ControllersArgs { data_dir: "b,a:/d".into(), reach }.leader().await.unwrap_err()
+    }
+
+    #[tokio::test]
+    async fn each_machine_gets_one_line_with_what_it_said_and_advice_is_given_once() {
+        let there = Failure::failed("/d is closed").why("permission denied").next("use sudo");
+        let ours = refusal(&there.lines().join("\n")).await;
+        assert_eq!(ours.reasons(), ["a", "b"].map(|host| format!("{host}: {there}")));
+        assert_eq!(ours.steps().iter().filter(|step| *step == "use sudo").count(), 1);
+
+        let of_ssh = refusal("ssh: no route to host").await;
+        assert!(of_ssh.reasons()[0].ends_with("ssh: no route to host"), "{of_ssh}");
+        assert!(of_ssh.steps()[0].starts_with("try this command"), "{of_ssh:?}");
     }
 }
