@@ -263,6 +263,8 @@ mod on_files {
         release.pack(second.path()).unwrap();
         let sums = |folder: &Path| fs::read_to_string(folder.join("SHA256SUMS")).unwrap();
         assert_eq!(sums(first.path()), sums(second.path()));
+        let temporary = fs::metadata(first.path().join("image/tmp")).unwrap().permissions().mode();
+        assert_eq!(temporary & 0o7777, 0o1777, "`rehearse` writes there, as any user");
         for (program, flag, file) in [("tar", "-tvf", archive), ("dpkg-deb", "--contents", package)] {
             let listed =
                 said(command(program).arg(flag).arg(first.path().join(file)).env("TZ", "UTC"), program).unwrap();

@@ -1,10 +1,13 @@
 //! The finalization on a real ZooKeeper: it has preconditions, is final, and nothing is written to ZooKeeper after it.
 
 use std::collections::BTreeMap;
+use std::process::Stdio;
 
 use serde_json::Value;
 use store_zk::client::{ZkAcl, ZkOp, ZkSession};
 use store_zk::testkit::server::ZkServer;
+use tokio::io::AsyncWriteExt as _;
+use tokio::process::Command;
 
 use super::harness::{Cluster, Running, xtask};
 
@@ -77,6 +80,30 @@ async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_m
     assert_eq!(again.code, Some(3), "{again:#?}");
     assert!(reasons(&again.object).contains("finalized"), "{again:#?}");
     assert_eq!(written_by(session.as_ref()).await, before, "something was written to ZooKeeper");
+}
+
+/// `script`, of util-linux, gives the program a terminal.
+#[tokio::test]
+async fn at_a_terminal_only_a_typed_yes_finalizes() {
+    if !Command::new("script").arg("--version").output().await.is_ok_and(|it| it.status.success()) {
+        return println!("case terminal: not run, it needs `script` of util-linux");
+    }
+    let cluster = Cluster::seeded(33).await;
+    let _running = Running::start(&cluster).await;
+    let finalize =
+        format!("'{}' finalize --despite-brokers --data-dir '{}'", env!("CARGO_BIN_EXE_testbench"), cluster.data_dir());
+    for (typed, state) in [("\n", "MIGRATION"), ("y\n", "MIGRATION"), ("yes\n", "POST_MIGRATION")] {
+        let mut script = Command::new("script");
+        script.args(["--quiet", "--return", "--command", &finalize, "/dev/null"]);
+        let mut script = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut keyboard = script.stdin.take().unwrap();
+        keyboard.write_all(typed.as_bytes()).await.unwrap();
+        let ended = script.wait_with_output().await.unwrap();
+        let screen = String::from_utf8_lossy(&ended.stdout);
+        assert!(screen.contains("you can't roll back") && screen.contains("Type yes"), "{screen}");
+        assert_eq!(ended.status.success(), state == "POST_MIGRATION", "{screen}");
+        assert_eq!(cluster.get("status", &[]).await["migration_state"], state, "{typed:?}");
+    }
 }
 
 #[tokio::test]

@@ -10,3 +10,4 @@ mod harness;
 mod healthy;
 mod interrupted;
 mod old_cluster;
+mod roll;

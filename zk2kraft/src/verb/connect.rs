@@ -69,3 +69,28 @@ pub(crate) async fn run(args: Args) -> VerbResult {
     output.flush().await.map_err(lost)?;
     Ok(Outcome::printed())
 }
+
+#[cfg(test)]
+mod on_files {
+    use std::fs;
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    /// A link to itself stands in for missing permissions, because those don't stop root.
+    #[tokio::test]
+    async fn a_directory_that_can_not_be_looked_at_is_not_reported_as_one_without_a_controller() {
+        let outer = tempfile::tempdir().unwrap();
+        let refusal = async || run(Args { data_dir: outer.path().to_owned() }).await.unwrap_err().what().to_owned();
+        assert!(refusal().await.starts_with("no controller runs in"));
+
+        let [closed, open] = ["3000", "3001"].map(|name| outer.path().join(name));
+        fs::create_dir(&closed).unwrap();
+        symlink("meta.properties", closed.join("meta.properties")).unwrap();
+        assert!(refusal().await.ends_with("can't be looked at"));
+
+        fs::create_dir(&open).unwrap();
+        fs::write(open.join("meta.properties"), "").unwrap();
+        assert_eq!(candidates(outer.path()).unwrap(), [open]);
+    }
+}

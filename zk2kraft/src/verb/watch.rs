@@ -210,6 +210,26 @@ mod on_files {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_stage_is_not_waited_for_for_ever_once_no_controller_answers() {
+        let outer = tempfile::tempdir().unwrap();
+        let data_dir = outer.path().join("d");
+        DataDir::prepare(&data_dir, NodeId(3000), "c", MetadataVersion::LATEST_PRODUCTION).unwrap();
+        let args = Args {
+            controllers: ControllersArgs::here(&data_dir),
+            zookeeper: ZooKeeperArgs::default(),
+            until: Some(Until::DualWrite),
+        };
+        let vanishes = async {
+            sleep(LOOK_EVERY * 5 / 2).await;
+            std::fs::remove_dir_all(&data_dir).unwrap();
+        };
+        let shell = Shell::new("watch", true);
+        let (watched, ()) = tokio::join!(tokio::time::timeout(UNKNOWN_MAX * 2, run(args, &shell)), vanishes);
+        let failure = watched.unwrap().unwrap_err();
+        assert_eq!((failure.exit(), failure.what()), (Exit::Blocked, "no controller has answered for 300 s"));
+    }
+
     #[tokio::test]
     async fn nothing_is_waited_for_in_a_directory_that_was_rolled_back() {
         let outer = tempfile::tempdir().unwrap();
