@@ -10,7 +10,8 @@
 //! - [`roll`] finds which broker may be restarted into KRaft mode;
 //! - [`hand_over`] hands a cluster over to Apache Kafka's own controllers;
 //! - [`LogOnDisk`] reads the directory while no process holds it;
-//! - [`failure`] is how all of it reports what went wrong, and [`finding`] what would go wrong.
+//! - [`failure`] is how all of it reports what went wrong, and [`finding`] what would go wrong;
+//! - [`words`] is wording that reports share.
 
 mod assigned;
 pub mod audit;
@@ -35,6 +36,7 @@ pub mod roll;
 mod rollback;
 mod serve;
 mod takeover;
+pub mod words;
 
 pub use self::before::fit;
 pub use self::before::look::{Seen, blockers, look_first, look_if_reachable};

@@ -22,6 +22,7 @@ use crate::quorum::QuorumReport;
 use crate::report::measured::CopyTimes;
 use crate::report::modes::BrokerModes;
 use crate::report::served::ServedReport;
+use crate::words::counted;
 
 /// How many warnings of a copy or a sync a report lists; all are counted.
 const WARNINGS_MAX: usize = 100;
@@ -323,10 +324,13 @@ impl CopyReport {
         ];
         lines.extend(self.by_type.iter().map(|(name, count)| format!("  {count:>9}  {name}")));
         if self.pending_deletions > 0 {
-            lines.push(format!("  left out because they are being deleted: {} topics", self.pending_deletions));
+            lines.push(format!(
+                "  left out because they are being deleted: {}",
+                counted(self.pending_deletions, "topic")
+            ));
         }
         if self.warning_count > 0 {
-            lines.push(format!("  {} warnings:", self.warning_count));
+            lines.push(format!("  {}:", counted(self.warning_count, "warning")));
             lines.extend(self.warnings.iter().take(10).map(|warning| format!("    {warning}")));
             if self.warning_count > 10 {
                 lines.push("    ... (`status --json` lists more)".to_owned());
@@ -430,8 +434,11 @@ impl StatusReport {
             lines.push(format!("ZooKeeper {zookeeper}"));
         }
         lines.push(format!(
-            "log ends at offset {}, epoch {}; {} topics, {} partitions",
-            self.log_end_offset, self.log_epoch, self.topics, self.partitions
+            "log ends at offset {}, epoch {}; {}, {}",
+            self.log_end_offset,
+            self.log_epoch,
+            counted(self.topics, "topic"),
+            counted(self.partitions, "partition")
         ));
         lines.extend(self.quorum.iter().flat_map(QuorumReport::lines));
         if let Some(claim) = &self.claim {

@@ -1,6 +1,7 @@
 //! The status of a migration by Kafka's own controllers, for people and for programs.
 
 use controller::failure::Failure;
+use controller::words::counted;
 use serde::Serialize;
 
 use super::directory::KafkaDir;
@@ -104,8 +105,11 @@ impl CompanionReport {
         let leader = self.leader.map_or_else(|| "none".to_owned(), |id| id.to_string());
         lines.push(format!("cluster {}, controller {} {runs}, leader {leader}", self.cluster_id, self.node_id));
         lines.push(format!(
-            "log in {} ends at offset {}; {} topics, {} partitions",
-            self.data_dir, self.log_end_offset, self.topics, self.partitions
+            "log in {} ends at offset {}; {}, {}",
+            self.data_dir,
+            self.log_end_offset,
+            counted(self.topics, "topic"),
+            counted(self.partitions, "partition")
         ));
         lines.push(match &self.zookeeper {
             Some(place) => format!(

@@ -173,8 +173,8 @@ impl Known {
         let what = format!("Restart each of the {all} brokers in KRaft mode, as Kafka 4");
         Step {
             requires: format!(
-                "each broker's machine has `restart-in-kraft-mode` (docs/cli/roll.md), and Kafka 4 or 3.9 in `{RELEASE}` or \
-                 the folder that you name there; before each restart every replica is in sync, which `roll` checks"
+                "each broker's machine has `restart-in-kraft-mode` (docs/cli/roll.md), and the new release in `{RELEASE}`. \
+                 For another folder, or for Kafka 3.9, change the command. `roll` checks that every replica is in sync"
             ),
             clients: OF_A_RESTART,
             back: format!(

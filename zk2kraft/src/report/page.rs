@@ -3,6 +3,7 @@
 
 use chrono::DateTime;
 use controller::finding::{Finding, Group, Severity, Thing, grouped, named};
+use controller::words::counted;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use metadata_core::id::NodeId;
 
@@ -91,10 +92,6 @@ fn verdict(report: &Report, begun: Option<&MigrationAccount>) -> Markup {
         _ => String::new(),
     };
     html! { div.verdict.stop[stop] { (text) (also) } }
-}
-
-fn counted(count: usize, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
 
 /// How far a migration is, in a sentence.

@@ -21,6 +21,7 @@ use controller::audit::operator;
 use controller::control::Request;
 use controller::failure::{Exit, Failure};
 use controller::roll::{BeforeRestart, RollQuestion, RollReport};
+use controller::words::counted;
 use futures::future::{join_all, try_join_all};
 use futures::stream::{self, StreamExt as _};
 use kafka_config::Properties;
@@ -126,7 +127,7 @@ impl<'a> Roll<'a> {
         if remaining.is_empty() {
             return Ok(0);
         }
-        self.shell.note(format_args!("reading the configurations of {} brokers", remaining.len()));
+        self.shell.note(format_args!("reading the configurations of {}", counted(remaining.len(), "broker")));
         let looks = remaining.iter().map(|id| async { (*id, self.prepare(NodeId(*id)).await) });
         let looks: Vec<_> = stream::iter(looks).buffered(READ_AT_ONCE).collect().await;
         let (mut remarks, mut reasons, mut steps) = (BTreeMap::<String, Vec<i32>>::new(), Vec::new(), BTreeSet::new());
@@ -149,7 +150,7 @@ impl<'a> Roll<'a> {
             return Err(steps.into_iter().fold(failure, Failure::next));
         }
         for (remark, ids) in remarks {
-            self.shell.note(format_args!("{remark} (brokers {})", listed(&ids)));
+            self.shell.note(format_args!("{remark} ({})", named(&ids)));
         }
         // Now the files have shown how many replicas must be in sync.
         let roll = self.look().await?;
@@ -387,9 +388,9 @@ fn too_few_replicas(what: &str, reasons: impl IntoIterator<Item = String>) -> Fa
 
 fn interrupted(roll: &RollReport) -> Failure {
     let failure = Failure::failed("interrupted").why(format!(
-        "{} brokers are in KRaft mode, {} remain",
+        "{} of {} brokers are in KRaft mode",
         roll.in_kraft_mode.len(),
-        roll.remaining.len()
+        roll.in_kraft_mode.len() + roll.remaining.len()
     ));
     match roll.away.is_empty() {
         true => failure.next("run the same command again to go on; the cluster can stay like this for days"),
@@ -399,16 +400,17 @@ fn interrupted(roll: &RollReport) -> Failure {
     }
 }
 
-fn listed(ids: &[i32]) -> String {
-    ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+/// "broker 1", or "brokers 1, 2".
+fn named(ids: &[i32]) -> String {
+    match ids {
+        [id] => format!("broker {id}"),
+        _ => format!("brokers {}", ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")),
+    }
 }
 
 /// The subject of a sentence: "broker 1 is", or "brokers 1, 2 are".
 fn are(ids: &[i32]) -> String {
-    match ids {
-        [id] => format!("broker {id} is"),
-        _ => format!("brokers {} are", listed(ids)),
-    }
+    format!("{} {}", named(ids), if ids.len() == 1 { "is" } else { "are" })
 }
 
 fn progress(roll: &RollReport, pace: Pace) -> String {

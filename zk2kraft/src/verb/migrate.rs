@@ -14,6 +14,7 @@ use controller::control::{ControlServer, Request, ask};
 use controller::failure::{Failure, blocking};
 use controller::hand_over::{HandedOver, KAFKA_PROPERTIES, Successor};
 use controller::monitoring::MonitoringServer;
+use controller::words::counted;
 use controller::{
     Controller, ControllerOptions, DataDir, Interceptor, LogOnDisk, Seal, ServeBrokers, StatusReport, blockers,
     look_if_reachable, peak_resident_bytes, set_aside,
@@ -235,7 +236,8 @@ pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, s
     let data_dir =
         DataDir::prepared(args.data_dir.clone(), node_id, cluster_id.clone(), args.new_log_version()).await?;
     shell.note(format_args!(
-        "cluster {cluster_id} at {place}, {topics} topics; {} {}",
+        "cluster {cluster_id} at {place}, {}; {} {}",
+        counted(topics, "topic"),
         if data_dir.is_new { "formatted" } else { "continuing in" },
         data_dir.path.display()
     ));

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use broker_service::channel::ChannelSecurity;
 use controller::failure::Failure;
 use controller::finding::{Code, Finding, Group, Severity, grouped};
+use controller::words::counted;
 use kafka_config::BrokerConfig;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
@@ -193,14 +194,14 @@ pub(crate) async fn run(PreflightArgs { explain, checks: args }: PreflightArgs, 
     let blockers = findings.iter().filter(|finding| finding.severity == Severity::Blocker).count();
     let partitions = cluster.image.as_ref().map(|image| image.topics().partition_count());
     let seen = &cluster.seen;
-    let size = partitions.map(|partitions| format!(", {partitions} partitions")).unwrap_or_default();
+    let size = partitions.map(|partitions| format!(", {}", counted(partitions, "partition"))).unwrap_or_default();
     let summary = format!(
-        "cluster {} at {}, {} brokers, {} topics{size}; {}",
+        "cluster {} at {}, {}, {}{size}; {}",
         seen.cluster_id,
         seen.place,
-        cluster.brokers.len(),
-        seen.topics,
-        counted(&groups)
+        counted(cluster.brokers.len(), "broker"),
+        counted(seen.topics, "topic"),
+        by_severity(&groups)
     );
     let lines = shown(&groups);
     if blockers == 0 {
@@ -219,10 +220,10 @@ pub(crate) async fn run(PreflightArgs { explain, checks: args }: PreflightArgs, 
 }
 
 /// How many causes there are of each severity, for example "1 blocker, 2 warnings, 0 notes".
-pub(super) fn counted(groups: &[Group<'_>]) -> String {
+pub(super) fn by_severity(groups: &[Group<'_>]) -> String {
     let counted = [Severity::Blocker, Severity::Warning, Severity::Note].map(|severity| {
         let count = groups.iter().filter(|group| group.code.severity() == severity).count();
-        format!("{count} {}{}", severity.name(), if count == 1 { "" } else { "s" })
+        counted(count, severity.name())
     });
     counted.join(", ")
 }

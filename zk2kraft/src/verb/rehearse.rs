@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use controller::failure::Failure;
 use controller::finding::refuse;
+use controller::words::counted;
 use kafka_config::private_file::PrivateFile;
 use metadata_core::metadata_version::MetadataVersion;
 
@@ -73,8 +74,11 @@ async fn until_its_end(args: Args, shell: &Shell) -> VerbResult {
     let memory = report.peak_resident_bytes.map(|peak| format!(", {} MiB of memory", peak >> 20)).unwrap_or_default();
     let seconds: f64 = report.acts.iter().map(|act| act.seconds).sum();
     let outcome = report.lines().into_iter().fold(Outcome::done(), Outcome::say).say(format!(
-        "cluster {} can be migrated: {} topics, {} partitions, {} brokers; {seconds:.1} s{memory}; nothing would be lost",
-        report.cluster_id, report.topics, report.partitions, report.brokers
+        "cluster {} can be migrated: {}, {}, {}; {seconds:.1} s{memory}; nothing would be lost",
+        report.cluster_id,
+        counted(report.topics, "topic"),
+        counted(report.partitions, "partition"),
+        counted(report.brokers, "broker")
     ));
     Ok(outcome.fields(fields))
 }

@@ -11,7 +11,7 @@ use metadata_core::image::MetadataImage;
 use super::directory;
 use super::output::Output;
 use super::plan::NightArgs;
-use super::preflight::{self, Examined, counted};
+use super::preflight::{self, Examined, by_severity};
 use crate::backup;
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult};
 use crate::companion::KafkaDir;
@@ -78,7 +78,7 @@ async fn make(args: Args, shell: &Shell) -> VerbResult {
         }
     }
     let fields = crate::cli::fields_of(&report);
-    let outcome = Outcome::done().say(format!("{}; the report is {output}", counted(&grouped(&report.findings))));
+    let outcome = Outcome::done().say(format!("{}; the report is {output}", by_severity(&grouped(&report.findings))));
     output.write(&page(&report), outcome.fields(fields), shell)
 }
 

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use controller::roll::RollQuestion;
+use controller::words::counted;
 
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, fields_of};
 use crate::fleet::ControllersArgs;
@@ -67,15 +68,19 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let ready = interrupt.unless_requested(roll.check()).await?;
     if args.dry_run {
         let outcome = Outcome::done().field("ready", ready);
-        return Ok(
-            outcome.say(format!("the configurations of {ready} brokers are fit for KRaft mode; none was restarted"))
-        );
+        return Ok(outcome.say(format!(
+            "the configurations of {} are fit for KRaft mode; none was restarted",
+            counted(ready, "broker")
+        )));
     }
     let rolled = roll.run().await?;
     let outcome = Outcome::done().fields(fields_of(&rolled));
     Ok(if rolled.remaining.is_empty() {
         outcome.say("every broker is in KRaft mode: run `verify`, then `finalize`, to end the migration")
     } else {
-        outcome.say(format!("these brokers are in KRaft mode; {} remain", rolled.remaining.len()))
+        outcome.say(format!(
+            "the brokers that you named are in KRaft mode; {} still to be restarted",
+            counted(rolled.remaining.len(), "other broker")
+        ))
     })
 }
