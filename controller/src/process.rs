@@ -46,6 +46,7 @@ use crate::directory::data_dir::{DataDir, who_holds};
 use crate::failure::Failure;
 use crate::hand_over::quorum_seal::open_again;
 use crate::hand_over::{HandedOver, Successor};
+use crate::monitoring::Scrapers;
 use crate::options::ControllerOptions;
 use crate::quorum::{QuorumReport, lead, members_unchanged, why_nobody_acts, why_nobody_leads};
 use crate::report::chronicle::Chronicle;
@@ -170,6 +171,8 @@ pub struct Controller {
     pub(crate) restarts: Option<Restarts>,
     /// Which brokers operators are about to restart.
     pub(crate) permits: Permits,
+    /// The clients of `/metrics` that a hand-over waits for.
+    pub(crate) scrapers: Scrapers,
     /// The Apache Kafka controller that would replace this one.
     pub(crate) successor: Option<Successor>,
     settings: ZkSettings,
@@ -406,6 +409,7 @@ impl Controller {
             connector,
             restarts,
             permits: Permits::default(),
+            scrapers: Scrapers::default(),
             successor,
             settings,
             _attended: [Some(following_seal), Some(feeding_gate), opening_again, taking_over],

@@ -4,7 +4,7 @@
 //!   Kafka's own metrics where there are any.
 //! - `Census` counts topics, partitions and brokers in the metadata.
 //! - `Rates` calculates rates from totals that only grow.
-//! - `MonitoringServer` answers the requests.
+//! - `MonitoringServer` answers the requests, and `Scrapers` remembers which clients have seen the finalization.
 //!
 //! An unknown value has no line at all, because a gauge of 0 would be mistaken for good news.
 
@@ -12,6 +12,7 @@ mod census;
 mod family;
 mod rates;
 mod reading;
+mod scrapers;
 mod server;
 
 pub(crate) use self::census::Census;
@@ -19,4 +20,5 @@ pub use self::family::Family;
 pub(crate) use self::rates::{Progressed, Rates};
 pub use self::reading::Reading;
 pub(crate) use self::reading::{MemberReading, Role, WriteTimes};
+pub(crate) use self::scrapers::Scrapers;
 pub use self::server::MonitoringServer;

@@ -1,7 +1,7 @@
 //! Answers `GET /metrics` and `GET /health`.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -12,6 +12,8 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use metadata_core::log::MetadataLog as _;
+use metadata_core::record::ZkMigrationState;
 use prometheus_client::encoding::prometheus_text;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -21,12 +23,13 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use super::family::exposition;
 use super::rates::Rates;
 use crate::Controller;
+use crate::control::Reporter;
 
 /// How many connections are served at a time; further ones wait.
 const CONNECTIONS_MAX: usize = 16;
 /// A connection is closed after this time, answered or not.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
-/// How often the totals are recorded.
+/// How often the totals are recorded, and the scrapers looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// How long to pause after a failure to accept, for example because the process has too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -60,16 +63,30 @@ impl MonitoringServer {
     }
 }
 
+impl Controller {
+    /// If the migration is finalized, waits until the clients that scrape the metrics have seen that: 70 s at most.
+    pub(crate) async fn await_scrapes(&self, reporter: &Reporter) {
+        while self.log.image().zk_migration_state() == ZkMigrationState::PostMigration {
+            let behind = self.scrapers.behind(Instant::now());
+            if behind == 0 {
+                return;
+            }
+            reporter.report(0, Some(behind as u64), "scrapes");
+            sleep(LOOK_EVERY).await;
+        }
+    }
+}
+
 async fn accept(listener: TcpListener, answering: Arc<Answering>) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
     while let Ok(place) = Arc::clone(&places).acquire_owned().await {
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
-            Ok((stream, _)) => {
+            Ok((stream, client)) => {
                 let answering = Arc::clone(&answering);
                 connections.spawn(async move {
-                    if timeout(ANSWERED_WITHIN, converse(stream, answering)).await.is_err() {
+                    if timeout(ANSWERED_WITHIN, converse(stream, client.ip(), answering)).await.is_err() {
                         tracing::debug!("a client that asked for metrics took too long");
                     }
                     drop(place);
@@ -83,10 +100,10 @@ async fn accept(listener: TcpListener, answering: Arc<Answering>) {
     }
 }
 
-async fn converse(stream: TcpStream, answering: Arc<Answering>) {
+async fn converse(stream: TcpStream, client: IpAddr, answering: Arc<Answering>) {
     let service = service_fn(move |request| {
         let answering = Arc::clone(&answering);
-        async move { Ok::<_, Infallible>(answering.answer(&request).await) }
+        async move { Ok::<_, Infallible>(answering.answer(&request, client).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -114,7 +131,7 @@ impl Answering {
         self.rates.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn answer(self: Arc<Self>, request: &Request<Incoming>) -> Response<Full<Bytes>> {
+    async fn answer(self: Arc<Self>, request: &Request<Incoming>, client: IpAddr) -> Response<Full<Bytes>> {
         if !matches!(*request.method(), Method::GET | Method::HEAD) {
             return text(StatusCode::METHOD_NOT_ALLOWED, "only GET is answered\n");
         }
@@ -123,7 +140,10 @@ impl Answering {
                 // This goes through every partition, which may take a moment.
                 let reading = tokio::task::spawn_blocking(move || {
                     let rates = self.rates().clone();
-                    self.controller.reading(&rates)
+                    let reading = self.controller.reading(&rates);
+                    let is_finalized = reading.migration_state == ZkMigrationState::PostMigration.code();
+                    self.controller.scrapers.record(client, is_finalized, Instant::now());
+                    reading
                 });
                 match reading.await.ok().and_then(|reading| exposition(reading.families()).ok()) {
                     Some(metrics) => response(StatusCode::OK, prometheus_text::CONTENT_TYPE, metrics),

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::process::Stdio;
 
 use serde_json::Value;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
+use tokio::process::Command;
 
 use super::harness::{Cluster, Running};
 
@@ -25,6 +27,12 @@ fn values(text: &str) -> BTreeMap<&str, f64> {
     lines.filter_map(|line| line.split_once(' ')).map(|(name, value)| (name, value.parse().unwrap())).collect()
 }
 
+/// The address of the metrics, from the controller's log.
+fn metrics_address(cluster: &Cluster) -> String {
+    let log = fs::read_to_string(cluster.file("migrate.log")).unwrap();
+    log.split_once("metrics at http://").unwrap().1.split_once("/metrics").unwrap().0.to_owned()
+}
+
 #[tokio::test]
 async fn dashboards_for_kafka_find_their_metrics_and_the_log_is_json() {
     let cluster = Cluster::seeded(44).await;
@@ -32,8 +40,7 @@ async fn dashboards_for_kafka_find_their_metrics_and_the_log_is_json() {
     let log = fs::read_to_string(cluster.file("migrate.log")).unwrap();
     let lines: Vec<Value> = log.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(lines.iter().all(|line| line["timestamp"].is_string() && line["level"].is_string()), "{log}");
-    let said = lines.iter().find_map(|line| line["message"].as_str()?.strip_prefix("metrics at http://"));
-    let address = said.unwrap().strip_suffix("/metrics").unwrap();
+    let address = &metrics_address(&cluster);
 
     cluster.get("change", &["topic", "create", "orders"]).await;
     cluster.get("verify", &[]).await;
@@ -59,4 +66,29 @@ async fn dashboards_for_kafka_find_their_metrics_and_the_log_is_json() {
         assert!(asked(address, request).await.0.contains(expected), "{request}");
     }
     assert_eq!(running.stop().await.code, Some(0));
+}
+
+/// Otherwise the last metrics that Prometheus has are those of a migration whose controllers have all failed.
+#[tokio::test]
+async fn a_hand_over_begins_only_after_the_scraper_has_seen_the_finalization() {
+    let cluster = Cluster::seeded(45).await;
+    let _running = Running::start_with(&cluster, &["--listen-metrics", "127.0.0.1:0"]).await;
+    let address = metrics_address(&cluster);
+    let scrape = async || values(&asked(&address, "GET /metrics").await.1)["zk2kraft_metadata_type"];
+    assert_eq!(scrape().await, 3.0);
+    cluster.get("finalize", &["--yes", "--despite-brokers"]).await;
+
+    let mut hand_over = Command::new(env!("CARGO_BIN_EXE_testbench"));
+    hand_over.args(["hand-over", "--to", "3.9", "--data-dir", &cluster.data_dir()]);
+    let mut hand_over = hand_over.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut said = BufReader::new(hand_over.stderr.take().unwrap()).lines();
+    let first = said.next_line().await.unwrap().unwrap();
+    assert!(first.starts_with("waiting until Prometheus has seen the finalization"), "{first}");
+    assert_eq!(scrape().await, 2.0);
+    let mut rest = String::new();
+    said.into_inner().read_to_string(&mut rest).await.unwrap();
+    assert_eq!(hand_over.wait().await.unwrap().code(), Some(3), "{rest}");
+    assert!(rest.contains("serves no brokers"), "it goes on to its checks, which this controller fails: {rest}");
+    let again = cluster.ask("hand-over", &["--to", "3.9"]).await;
+    assert!(!again.stderr.contains("Prometheus"), "{again:#?}");
 }

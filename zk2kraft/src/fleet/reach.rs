@@ -172,7 +172,16 @@ impl Place {
     /// # Errors
     /// The controller's own failure; or there is no answer, and then it is unknown whether it did what was asked.
     pub async fn ask<T: DeserializeOwned>(&self, request: &Request) -> Result<T, Failure> {
-        match self.ask_if_running(request, |_| {}).await? {
+        self.ask_with_progress(request, |_| {}).await
+    }
+
+    /// [`Self::ask`], for a request whose progress the controller reports.
+    pub(crate) async fn ask_with_progress<T: DeserializeOwned>(
+        &self,
+        request: &Request,
+        progress: impl FnMut(Progressed),
+    ) -> Result<T, Failure> {
+        match self.ask_if_running(request, progress).await? {
             Asked::Answer(answer) => Ok(answer),
             Asked::NotRunning(data_dir) => {
                 Err(Failure::failed(format!("no controller runs in {}", data_dir.display()))
@@ -181,7 +190,7 @@ impl Place {
         }
     }
 
-    /// The same, for verbs that can do the work themselves in a directory on this machine.
+    /// [`Self::ask`], for verbs that can do the work themselves in a directory on this machine.
     ///
     /// # Errors
     /// As [`Self::ask`].

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use broker_service::channel::ChannelSecurity;
-use controller::control::{Request, ask};
+use controller::control::{Progressed, Request, ask};
 use controller::failure::Failure;
 use controller::hand_over::{
     APART, Afterwards, Given, HandedOver, KAFKA_PROPERTIES, KafkaRelease, afterwards, may_follow,
@@ -47,7 +47,7 @@ pub struct Args {
 }
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let Some(data_dir) = args.controllers.local() else { return from_afar(&args).await };
+    let Some(data_dir) = args.controllers.local() else { return from_afar(&args, shell).await };
     if args.undo {
         return undo(data_dir).await;
     }
@@ -71,7 +71,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         before.check()?;
     }
     let request = Request::HandOver { release, dry_run: args.dry_run };
-    let report = ask::<HandOverReport>(&leader, &request, |_| {}).await?.ok_or_else(|| {
+    let report = ask::<HandOverReport>(&leader, &request, awaiting_scrapes(shell)).await?.ok_or_else(|| {
         Failure::failed("no controller answers")
             .why("only running controllers can make sure that all of them have the whole log")
             .next("start them as before, wait until `status` shows a leader, then run the same command again")
@@ -86,14 +86,21 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     started(outcome, waiting, &local, shell).await
 }
 
+/// Says once what the controller waits for. It reports no other progress in a hand-over.
+fn awaiting_scrapes(shell: &Shell) -> impl FnMut(Progressed) {
+    let mut note = Some("waiting until Prometheus has seen the finalization, so that it raises no alert: 70 s at most");
+    move |_| note.take().into_iter().for_each(|note| shell.note(note))
+}
+
 /// Has the controllers on other machines hand over.
-async fn from_afar(args: &Args) -> VerbResult {
+async fn from_afar(args: &Args, shell: &Shell) -> VerbResult {
     let (Some(release), None) = (args.to, args.wait) else {
         return Err(Failure::usage("--wait, --undo and --left-behind work on a controller's files")
             .next("run this on the machine of a controller, with its directory as --data-dir"));
     };
     let request = Request::HandOver { release, dry_run: args.dry_run };
-    let outcome = conclude(&args.controllers.leader().await?.ask(&request).await?);
+    let outcome =
+        conclude(&args.controllers.leader().await?.ask_with_progress(&request, awaiting_scrapes(shell)).await?);
     if args.dry_run {
         return Ok(outcome);
     }
