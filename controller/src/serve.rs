@@ -40,7 +40,7 @@ impl Handler for Controller {
             Request::Finalize { despite_brokers } => to_value(self.finalize(despite_brokers).await?),
             Request::HandOver { release, dry_run } => {
                 if !dry_run {
-                    self.await_scrapes(reporter).await;
+                    self.await_scrapes(reporter).await?;
                 }
                 to_value(self.hand_over(release, dry_run).await?)
             }

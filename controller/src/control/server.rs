@@ -47,6 +47,11 @@ impl Reporter {
         // gone.
         drop(self.0.try_send(Progressed { done, total, unit: unit.to_owned() }));
     }
+
+    /// Whether the client has disconnected.
+    pub(crate) fn client_has_gone(&self) -> bool {
+        self.0.is_closed()
+    }
 }
 
 /// Answers requests.
@@ -201,6 +206,8 @@ async fn answer(
             }
         }
     }
+    // This is how a request that goes on learns that its client has gone.
+    drop(reports);
     if goes_on && let Err(failure) = handling.await {
         tracing::warn!("a request failed after its client had disconnected: {failure}");
     }

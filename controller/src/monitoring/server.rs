@@ -24,6 +24,7 @@ use super::family::exposition;
 use super::rates::Rates;
 use crate::Controller;
 use crate::control::Reporter;
+use crate::failure::Failure;
 
 /// How many connections are served at a time; further ones wait.
 const CONNECTIONS_MAX: usize = 16;
@@ -65,15 +66,19 @@ impl MonitoringServer {
 
 impl Controller {
     /// If the migration is finalized, waits until the clients that scrape the metrics have seen that: 70 s at most.
-    pub(crate) async fn await_scrapes(&self, reporter: &Reporter) {
-        while self.log.image().zk_migration_state() == ZkMigrationState::PostMigration {
-            let behind = self.scrapers.behind(Instant::now());
-            if behind == 0 {
-                return;
-            }
+    ///
+    /// # Errors
+    /// The operator has interrupted the command meanwhile, and does not expect the controllers to stop a minute later.
+    pub(crate) async fn await_scrapes(&self, reporter: &Reporter) -> Result<(), Failure> {
+        let is_finalized = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
+        while is_finalized && let behind @ 1.. = self.scrapers.behind(Instant::now()) {
             reporter.report(0, Some(behind as u64), "scrapes");
             sleep(LOOK_EVERY).await;
+            if reporter.client_has_gone() {
+                return Err(Failure::failed("interrupted before the hand-over began"));
+            }
         }
+        Ok(())
     }
 }
 

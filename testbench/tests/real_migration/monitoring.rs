@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::process::Stdio;
+use std::time::Duration;
 
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::Command;
+use tokio::time::sleep;
 
 use super::harness::{Cluster, Running};
 
@@ -70,7 +72,7 @@ async fn dashboards_for_kafka_find_their_metrics_and_the_log_is_json() {
 
 /// Otherwise the last metrics that Prometheus has are those of a migration whose controllers have all failed.
 #[tokio::test]
-async fn a_hand_over_begins_only_after_the_scraper_has_seen_the_finalization() {
+async fn a_hand_over_waits_until_the_scraper_has_seen_the_finalization_and_can_be_interrupted_meanwhile() {
     let cluster = Cluster::seeded(45).await;
     let _running = Running::start_with(&cluster, &["--listen-metrics", "127.0.0.1:0"]).await;
     let address = metrics_address(&cluster);
@@ -78,12 +80,25 @@ async fn a_hand_over_begins_only_after_the_scraper_has_seen_the_finalization() {
     assert_eq!(scrape().await, 3.0);
     cluster.get("finalize", &["--yes", "--despite-brokers"]).await;
 
-    let mut hand_over = Command::new(env!("CARGO_BIN_EXE_testbench"));
-    hand_over.args(["hand-over", "--to", "3.9", "--data-dir", &cluster.data_dir()]);
-    let mut hand_over = hand_over.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut said = BufReader::new(hand_over.stderr.take().unwrap()).lines();
-    let first = said.next_line().await.unwrap().unwrap();
-    assert!(first.starts_with("waiting until Prometheus has seen the finalization"), "{first}");
+    let waiting = async || {
+        let mut hand_over = Command::new(env!("CARGO_BIN_EXE_testbench"));
+        hand_over.args(["hand-over", "--to", "3.9", "--data-dir", &cluster.data_dir()]);
+        let mut hand_over = hand_over.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut said = BufReader::new(hand_over.stderr.take().unwrap()).lines();
+        let first = said.next_line().await.unwrap().unwrap();
+        assert!(first.starts_with("waiting until Prometheus has seen the finalization"), "{first}");
+        (hand_over, said)
+    };
+
+    waiting().await.0.kill().await.unwrap();
+    // The audit log has one line for the request, and one for its result.
+    let audit = || fs::read_to_string(cluster.file("data/audit.jsonl")).unwrap();
+    while audit().matches("hand-over --to").count() < 2 {
+        sleep(Duration::from_millis(50)).await;
+    }
+    assert!(audit().contains("interrupted before the hand-over began"), "{}", audit());
+
+    let (mut hand_over, said) = waiting().await;
     assert_eq!(scrape().await, 2.0);
     let mut rest = String::new();
     said.into_inner().read_to_string(&mut rest).await.unwrap();
