@@ -50,5 +50,5 @@ pub use failure::chain as error_chain;
 pub use fixed_voters::FixedVoters;
 pub use metadata_type::{MetadataType, NodeKind};
 pub use ports::Ports;
-pub use runner::{Held, Migration, MigrationHandle, MigrationOptions, RetryPolicy};
+pub use runner::{Held, Migration, MigrationHandle, MigrationOptions, PRODUCER_IDS_LEFT_OUT, RetryPolicy};
 pub use status::{Reasons, Status, Waiting};

@@ -2,7 +2,8 @@
 
 use metadata_core::id::{BrokerEpoch, NodeId, ProducerId};
 use metadata_core::image::MetadataImage;
-use metadata_core::record::ProducerIdsRecord;
+use metadata_core::record::{ProducerIdsRecord, ZkMigrationState};
+use migration::PRODUCER_IDS_LEFT_OUT;
 
 use super::Decided;
 use crate::error::KafkaError;
@@ -12,6 +13,10 @@ pub const BLOCK: i32 = 1000;
 
 /// Assigns a block of [`BLOCK`] producer ids to the broker, and returns the first one (inclusive).
 ///
+/// During dual-write each block begins [`PRODUCER_IDS_LEFT_OUT`] ids after the last one. A block is handed out before
+/// ZooKeeper has it, and if a broker has become the controller there unnoticed, it continues right after the last block
+/// that ZooKeeper got.
+///
 /// # Errors
 /// STALE_BROKER_EPOCH: the broker is not registered with this epoch. UNKNOWN_SERVER_ERROR: there are no ids left.
 pub fn allocate(image: &MetadataImage, broker: NodeId, epoch: BrokerEpoch) -> Result<Decided<ProducerId>, KafkaError> {
@@ -19,7 +24,8 @@ pub fn allocate(image: &MetadataImage, broker: NodeId, epoch: BrokerEpoch) -> Re
     if registered.is_none_or(|registered| registered.epoch != epoch) {
         return Err(KafkaError::StaleBrokerEpoch);
     }
-    let first = image.producer_id().unwrap_or(ProducerId(0));
+    let gap = if image.zk_migration_state() == ZkMigrationState::Migration { PRODUCER_IDS_LEFT_OUT } else { 0 };
+    let first = ProducerId(image.producer_id().map_or(0, |next| next.0).saturating_add(gap));
     let end = first.0.checked_add(i64::from(BLOCK)).ok_or(KafkaError::UnknownServerError)?;
     let record = ProducerIdsRecord {
         broker_id: broker,
@@ -28,4 +34,21 @@ pub fn allocate(image: &MetadataImage, broker: NodeId, epoch: BrokerEpoch) -> Re
         ..ProducerIdsRecord::default()
     };
     Ok(Decided { records: vec![record.into()], answer: first })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::testkit;
+
+    #[test]
+    fn during_dual_write_a_block_is_far_from_those_that_a_controller_in_zookeeper_would_hand_out() {
+        let last = ProducerIdsRecord { next_producer_id: ProducerId(5_000), ..ProducerIdsRecord::default() };
+        for (state, first) in [(ZkMigrationState::Migration, 1_005_000), (ZkMigrationState::PostMigration, 5_000)] {
+            let image = testkit::image(state, [testkit::broker(1).into(), last.clone().into()]);
+            let Decided { records, answer } = allocate(&image, NodeId(1), BrokerEpoch(1)).unwrap();
+            assert_eq!(answer, ProducerId(first), "{state}");
+            assert_eq!(testkit::then(&image, &records).producer_id(), Some(ProducerId(first + 1_000)), "{state}");
+        }
+    }
 }

@@ -266,8 +266,8 @@ async fn blocks_of_producer_ids_do_not_meet() {
     let ask = AllocateProducerIdsRequest::default().with_broker_id(BrokerId(1)).with_broker_epoch(epoch);
     let first = client.ask(&ask, 0).await;
     let second = client.ask(&ask, 0).await;
-    assert_eq!((first.error_code, first.producer_id_start.0, first.producer_id_len), (0, 0, 1000));
-    assert_eq!(second.producer_id_start.0, 1000);
+    assert_eq!((first.error_code, first.producer_id_len), (0, 1000));
+    assert!(second.producer_id_start.0 >= first.producer_id_start.0 + 1000, "{first:?} {second:?}");
     let stale = client.ask(&ask.with_broker_epoch(epoch + 1), 0).await;
     assert_eq!(stale.error_code, 77);
 }

@@ -30,6 +30,7 @@ use tokio::time::Instant;
 
 pub use self::handle::{Held, MigrationHandle};
 pub use self::options::{MigrationOptions, RetryPolicy};
+pub use self::order::PRODUCER_IDS_LEFT_OUT;
 
 use self::handle::Word;
 use self::order::{Claim, Shared, Work};

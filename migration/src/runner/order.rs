@@ -30,8 +30,9 @@ use crate::dual_write::{
 use crate::propagate::{BrokerChannel, in_zookeeper_mode};
 use crate::shared;
 
-/// A thousand blocks. The ids suffice for nine million million such steps.
-const PRODUCER_IDS_LEFT_OUT: i64 = 1_000_000;
+/// How many producer ids the log leaves to a controller in ZooKeeper mode that may be active without our knowledge: a
+/// thousand blocks. The ids suffice for nine million million such steps.
+pub const PRODUCER_IDS_LEFT_OUT: i64 = 1_000_000;
 
 /// How often a sync takes over changes that others made in ZooKeeper before it is retried later.
 const TAKEOVERS_MAX: u32 = 10;
