@@ -40,7 +40,7 @@ use std::time::Duration;
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::give_back::{ControllerRole, GiveBackPlan, GiveBackStage, OwnLog, RollbackKeeper};
 use metadata_core::id::{NodeId, Position, ZkControllerEpoch};
-use metadata_core::image::MetadataImage;
+use metadata_core::image::{BrokerRegistration, MetadataImage};
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use tokio::time::{Instant, sleep, timeout};
@@ -140,9 +140,11 @@ pub async fn plan_rollback(ports: &RollbackPorts) -> Result<GiveBackPlan> {
 }
 
 /// Brokers that run in KRaft mode, as far as the log knows. They have no controller after a rollback. `present` are
-/// those in `/brokers/ids`, which have returned to ZooKeeper mode.
+/// those in `/brokers/ids`, which have returned to ZooKeeper mode. A fenced broker counts unless it was shut down in a
+/// controlled way, because it may only be paused or cut off, and then goes on with the partitions that it led.
 pub fn brokers_in_kraft_mode(image: &MetadataImage, present: &[NodeId]) -> Vec<NodeId> {
-    let brokers = image.cluster().brokers().filter(|(_, broker)| !broker.is_migrating_zk_broker && !broker.fenced);
+    let has_stopped = |broker: &BrokerRegistration| broker.fenced && broker.in_controlled_shutdown;
+    let brokers = image.cluster().brokers().filter(|(_, it)| !it.is_migrating_zk_broker && !has_stopped(it));
     brokers.map(|(id, _)| id).filter(|id| !present.contains(id)).collect()
 }
 
@@ -159,7 +161,10 @@ async fn check_brokers(ports: &RollbackPorts) -> Result<()> {
     let left = left.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     Err(Error::not_applied(
         ErrorKind::Unsupported,
-        format!("the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode"),
+        format!(
+            "the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode; if \
+             their processes have certainly ended, add --despite-brokers"
+        ),
     ))
 }
 

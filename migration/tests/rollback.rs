@@ -216,7 +216,9 @@ async fn no_broker_in_kraft_mode_is_left_behind() {
     for (registered, despite_brokers, refused) in [
         (register(3, false, false), false, true),
         (register(3, false, false), true, false),
-        (register(3, true, false), false, false),
+        // It may only be paused.
+        (register(3, true, false), false, true),
+        (RegisterBrokerRecord { in_controlled_shutdown: true, ..register(3, true, false) }, false, false),
         (register(3, false, true), false, false),
         // The broker returned to ZooKeeper mode.
         (register(2, false, false), false, false),
