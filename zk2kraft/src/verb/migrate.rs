@@ -479,8 +479,14 @@ fn end(args: &Args, followed: Followed, last: &StatusReport) -> VerbResult {
             }
         })
         .say(GO_ON);
+    let outcome = if last.taking_over { outcome.say(TAKEOVER_UNFINISHED) } else { outcome };
     Ok(outcome.fields(fields(last)))
 }
+
+/// A trial gives the role back only while controllers run.
+const TAKEOVER_UNFINISHED: &str = "warning: a takeover or a trial is under way, and stopping does not give the controller \
+    role back. Without a majority of these controllers the brokers may have no controller: start them again, and they \
+    finish it; then `zk2kraft rollback` gives the role back at once";
 
 /// The end after a rollback, which is a failure with --until, because dual-write can no longer be reached.
 fn rolled_back(args: &Args, last: &StatusReport) -> VerbResult {
