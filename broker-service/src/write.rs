@@ -33,7 +33,7 @@ pub struct Turns {
     pub turn: Arc<Mutex<()>>,
     /// Held while settings are changed that brokers in ZooKeeper mode may change as well.
     settings: Arc<Mutex<()>>,
-    /// Set permanently once nothing may be written any more.
+    /// Set while nothing may be written: from the start of a rollback or a hand-over, unless it certainly failed.
     pub closed: Arc<AtomicBool>,
     /// The number of unclean elections that were written: each may have lost messages.
     pub unclean_elections: Arc<AtomicU64>,
@@ -126,11 +126,17 @@ impl MetadataWriter {
     /// Returns the leadership in which this controller may write.
     ///
     /// # Errors
-    /// NOT_CONTROLLER: another controller is the leader, or there is none.
+    /// NOT_CONTROLLER: another controller is the leader, or there is none, or the [`Turns`] are closed.
     pub async fn leads(&self) -> Result<LeaderAndEpoch, KafkaError> {
+        Ok(self.leadership().await?)
+    }
+
+    async fn leadership(&self) -> Result<LeaderAndEpoch, NotWritten> {
         match self.log.leadership(None).await {
+            // Checked before a write waits for its turn, because a rollback keeps the turn while ZooKeeper is silent.
+            _ if self.turns.closed.load(Ordering::SeqCst) => Err(NotWritten::Closed),
             Ok(now) if now.active => Ok(now),
-            _ => Err(KafkaError::NotController),
+            _ => Err(NotWritten::NotLeading),
         }
     }
 
@@ -179,9 +185,8 @@ impl MetadataWriter {
         wait_max: Duration,
         decide: impl Fn(&MetadataImage) -> Result<Decided<A>, KafkaError>,
     ) -> Result<Written<A>, NotWritten> {
-        let leads = async || self.leads().await.map_err(|_| NotWritten::NotLeading);
         let decide = |image: &MetadataImage| decide(image).map_err(NotWritten::Undecided);
-        let led = leads().await?;
+        let led = self.leadership().await?;
         let shares_settings = self.shares_settings().filter(|_| class == WriteClass::Settings);
         if self.gate.try_pass(class).map_err(NotWritten::HeldBack)?.is_none() {
             if shares_settings.is_none() {
@@ -210,11 +215,8 @@ impl MetadataWriter {
             }
         }
         let _turn = self.turns.turn.lock().await;
-        if self.turns.closed.load(Ordering::SeqCst) {
-            return Err(NotWritten::Closed);
-        }
         for _ in 0..ATTEMPTS_MAX {
-            let epoch = leads().await?.epoch;
+            let epoch = self.leadership().await?.epoch;
             let image = self.log.image();
             let Decided { records, answer } = decide(&image)?;
             let (count, unclean) = (records.len(), unclean_elections(&records, &image));
@@ -362,6 +364,7 @@ mod tests {
         tokio::time::sleep(Duration::from_millis(50)).await;
         assert_eq!(log.image().position().end_offset, end);
         turns.closed.store(true, Ordering::SeqCst);
+        assert_eq!(add(&writer, 3).await, Err(KafkaError::NotController), "it does not wait for the turn");
         drop(held);
         assert_eq!(waiting.await.unwrap(), Err(KafkaError::NotController), "it was closed meanwhile");
         turns.closed.store(false, Ordering::SeqCst);

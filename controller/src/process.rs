@@ -48,7 +48,7 @@ use crate::hand_over::quorum_seal::open_again;
 use crate::hand_over::{HandedOver, Successor};
 use crate::monitoring::Scrapers;
 use crate::options::ControllerOptions;
-use crate::quorum::{QuorumReport, lead, members_unchanged, why_nobody_acts, why_nobody_leads};
+use crate::quorum::{QuorumReport, lead, members_unchanged, why_nobody_leads};
 use crate::report::chronicle::Chronicle;
 use crate::report::measured::Measured;
 use crate::report::modes::BrokerModes;
@@ -176,7 +176,7 @@ pub struct Controller {
     /// The Apache Kafka controller that would replace this one.
     pub(crate) successor: Option<Successor>,
     settings: ZkSettings,
-    _attended: [Option<Attended>; 4],
+    _attended: [Option<Attended>; 5],
     /// Answers brokers, until the controller stops.
     serving: std::sync::Mutex<Option<(Serving, Attended)>>,
 }
@@ -380,6 +380,7 @@ impl Controller {
             interceptor,
             over,
         };
+        let finishing = log.attend("finishing a rollback", giving_back.clone().finish_interrupted_rollbacks());
         let verdict = Arc::new(watch::Sender::new(None));
         let takeover = serving.as_ref().filter(|_| takes_over).map(|(serving, _)| Takeover {
             own: data_dir.node_id,
@@ -412,7 +413,7 @@ impl Controller {
             scrapers: Scrapers::default(),
             successor,
             settings,
-            _attended: [Some(following_seal), Some(feeding_gate), opening_again, taking_over],
+            _attended: [Some(following_seal), Some(feeding_gate), Some(finishing), opening_again, taking_over],
         })
     }
 
@@ -512,7 +513,8 @@ impl Controller {
         let report = StatusReport {
             driver_state: status.state.to_string(),
             migration_state: image.zk_migration_state().to_string(),
-            reason: why_nobody_acts(self.log.seal())
+            reason: self
+                .why_sealed()
                 .or(status.reason.as_ref().map(ToString::to_string))
                 .or_else(|| why_nobody_leads(&quorum)),
             decision: status.decision.map(|decision| decision.to_string()),

@@ -14,6 +14,8 @@ use tokio::time::timeout;
 
 use crate::directory::data_dir::DataDir;
 use crate::failure::Failure;
+use crate::hand_over::HandedOver;
+use crate::process::Controller;
 
 /// How long a command waits for a leader: as long as at the gate.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
@@ -126,11 +128,28 @@ impl QuorumReport {
     }
 }
 
-/// Why no controller is active on a sealed log; `None` if one may be.
-pub(crate) fn why_nobody_acts(seal: Option<QuorumSeal>) -> Option<String> {
-    let why = match seal? {
+impl Controller {
+    /// Why no controller is active on a sealed log; `None` if one may be.
+    pub(crate) fn why_sealed(&self) -> Option<String> {
+        // The only member of a quorum records a rollback in its directory, not in the log.
+        let seal = if self.giving_back.has_begun() { QuorumSeal::RollbackBegun } else { self.log.seal()? };
+        let is_taken_back = || HandedOver::read(&self.data_dir.path).ok().flatten().is_some_and(|it| it.taken_back);
+        describe_seal(seal, seal == QuorumSeal::HandedOver && is_taken_back())
+    }
+}
+
+/// What a seal means for the operator. `is_taken_back`: `hand-over --undo` was run in this controller's directory.
+fn describe_seal(seal: QuorumSeal, is_taken_back: bool) -> Option<String> {
+    let why = match seal {
         QuorumSeal::HandOverUndone => return None,
-        QuorumSeal::RollbackBegun => "a rollback was begun and may not be finished: run `rollback` again to finish it",
+        QuorumSeal::RollbackBegun => {
+            "a rollback was begun, and no broker is served any more: the controllers finish it as soon as a majority of \
+             them runs and ZooKeeper answers"
+        }
+        QuorumSeal::HandedOver if is_taken_back => {
+            "the hand-over was undone, and no controller is active yet: the log is opened again as soon as a majority of \
+             the controllers runs"
+        }
         QuorumSeal::RolledBack => "rolled back: use a fresh --data-dir for a new migration",
         QuorumSeal::HandOverBegun => {
             "a hand-over to Apache Kafka's controllers was begun and is not done, so the cluster has no active \
@@ -244,6 +263,13 @@ mod tests {
             lag_records: end.map(|end| own_end - end),
             silent_ms: (id != 2).then_some(17_100),
         }
+    }
+
+    #[test]
+    fn an_undone_hand_over_does_not_claim_that_kafkas_controllers_go_on() {
+        let describe = |is_taken_back| describe_seal(QuorumSeal::HandedOver, is_taken_back).unwrap();
+        assert!(describe(false).contains("Kafka's controllers go on"));
+        assert!(describe(true).contains("no controller is active yet"));
     }
 
     #[test]

@@ -63,7 +63,7 @@ pub async fn follow(
             let gives_back = now.state == State::Blocked
                 && now.blocked_by != Some(ErrorKind::Corrupt)
                 && controller.sees_a_takeover_through();
-            if let Some(failure) = why_it_stopped(&now).filter(|_| !gives_back) {
+            if let Some(failure) = why_it_stopped(&now).filter(|_| !gives_back && !controller.is_rolling_back()) {
                 return Err(failure);
             }
             for line in narrator.hear(&now) {

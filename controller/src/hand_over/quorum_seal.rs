@@ -25,6 +25,8 @@ use crate::rollback::Ending;
 const REPLICATED_WITHIN: Duration = Duration::from_secs(5);
 /// How long it takes at most until followers learn, with the next heartbeats, that the last entries are committed.
 const COMMITTED_WITHIN: Duration = Duration::from_secs(1);
+/// The pause between attempts to open the log again. A new leader refuses until its own first entries are committed.
+const REOPEN_PAUSE: Duration = Duration::from_millis(200);
 
 /// The result of a hand-over, or what it would be.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -154,18 +156,15 @@ impl Controller {
 /// undone hand-over for a valid one.
 pub(crate) async fn open_again(log: std::sync::Arc<KraftLog>, data_dir: std::path::PathBuf) {
     let own = log.options().node_id;
-    let mut known = None;
     while log.seal() != Some(QuorumSeal::HandOverUndone) {
-        let Ok(now) = log.leadership(known).await else { return };
+        let Ok(now) = log.leadership(None).await else { return };
         if now.leader == Some(own)
             && let Err(error) = log.set_seal(Some(QuorumSeal::HandOverUndone)).await
         {
-            tracing::warn!(%error, "the log is not opened yet after the hand-over was undone");
+            tracing::warn!(%error, "the log is not opened yet after the hand-over was undone; trying again");
         }
-        known = Some(now);
-        tokio::select! {
-            sealed = log.seal_changed(log.seal()) => if sealed.is_err() { return },
-            changed = log.leadership(known) => if changed.is_err() { return },
+        if log.seal() != Some(QuorumSeal::HandOverUndone) {
+            tokio::time::sleep(REOPEN_PAUSE).await;
         }
     }
     let forgotten = tokio::task::spawn_blocking(move || HandedOver::forget(&data_dir)).await;

@@ -5,7 +5,7 @@ use migration::State;
 use serde::{Deserialize, Serialize};
 
 use crate::process::Controller;
-use crate::quorum::{why_nobody_acts, why_nobody_leads};
+use crate::quorum::why_nobody_leads;
 use crate::report::served::ServedReport;
 
 /// The health of a controller, in figures that cost the same however large the cluster is. A status contains more, but
@@ -40,7 +40,7 @@ impl Controller {
         let watch = self.watch();
         let status = watch.borrow();
         HealthReport {
-            unfit: why_nobody_acts(self.log.seal()).or_else(|| why_nobody_leads(&quorum)).or_else(|| {
+            unfit: self.why_sealed().or_else(|| why_nobody_leads(&quorum)).or_else(|| {
                 // During the copy and the first requests to the brokers the migration is still at work, so a lack is
                 // not a fault.
                 let written = status.state == State::DualWrite;

@@ -3,6 +3,7 @@
 pub(crate) mod another_try;
 pub(crate) mod report;
 pub(crate) mod seal;
+pub(crate) mod unfinished;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -103,7 +104,10 @@ fn refused(error: Error) -> Failure {
     let (kind, outcome) = (error.kind(), error.outcome());
     let failure = Failure::from(error);
     if outcome == Outcome::Unknown {
-        return failure.while_doing("it is not known whether the rollback happened").next("run it again to find out");
+        return failure.while_doing("it is not known whether the rollback happened").next(
+            "make ZooKeeper reachable: until then no broker is served. Controllers that run finish the rollback by \
+             themselves and stop; otherwise run it again",
+        );
     }
     match kind {
         ErrorKind::Unsupported | ErrorKind::Invalid | ErrorKind::GovernedElsewhere | ErrorKind::ControllerFenced => {
@@ -142,6 +146,13 @@ impl GivingBack {
             || alone() && Seal::read(&self.data_dir.path).is_ok_and(|seal| seal.is_some_and(|seal| !seal.is_done()))
     }
 
+    /// Whether the brokers may have the role, because a rollback is done, or was begun and not abandoned.
+    fn may_have_given_back(&self) -> bool {
+        let alone = self.log.quorum().members.len() == 1;
+        matches!(self.log.seal(), Some(QuorumSeal::RollbackBegun | QuorumSeal::RolledBack))
+            || alone && !matches!(Seal::read(&self.data_dir.path), Ok(None))
+    }
+
     /// Whether ZooKeeper holds anything of this log, even if only the controller role.
     pub(crate) async fn has_taken(&self) -> Result<bool, Failure> {
         let plan = RollbackOrder { dry_run: true, election_max: Duration::ZERO, despite_brokers: false };
@@ -168,11 +179,14 @@ impl GivingBack {
         let place = self.connector.describe();
         let work = Work::new(log, store, handle, &self.data_dir, place, order, self.interceptor.as_ref());
         let (over, status, log) = (self.over.clone(), self.handle.watch(), Arc::clone(&self.log));
-        let rolling_back = Arc::clone(&self.turns.closed);
-        rolling_back.store(!order.dry_run, Ordering::SeqCst);
+        let this = self.clone();
+        self.turns.closed.fetch_or(!order.dry_run, Ordering::SeqCst);
         let working = tokio::spawn(async move {
             let result = work.run().await;
-            rolling_back.store(!order.dry_run && result.is_ok(), Ordering::SeqCst);
+            if !order.dry_run {
+                // Two controllers would hand out the same producer ids, and each accept its own ISR.
+                this.turns.closed.store(result.is_ok() || this.may_have_given_back(), Ordering::SeqCst);
+            }
             match &result {
                 Ok(_) if !order.dry_run => drop(over.send_replace(Some(Ok(Ending::RolledBack)))),
                 // As long as nothing is copied, the role can be given back without a running migration.
@@ -197,10 +211,16 @@ impl Controller {
     /// returns.
     ///
     /// # Errors
-    /// Blocked, damaged or failed; the migration goes on, unless it had copied nothing yet or ZooKeeper stopped
-    /// answering.
+    /// Blocked, damaged or failed; the migration goes on, unless it had copied nothing yet. If it is unknown whether
+    /// the role was given back, every change is refused from then on, and the rollback is finished as soon as ZooKeeper
+    /// answers.
     pub async fn rollback(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
         self.giving_back.run(order).await
+    }
+
+    /// Whether a rollback has begun, so that it is no fault if a broker is the controller in ZooKeeper.
+    pub fn is_rolling_back(&self) -> bool {
+        self.giving_back.may_have_given_back()
     }
 
     /// Returns once there is nothing left to control, because a rollback or a hand-over is done.
@@ -292,22 +312,26 @@ pub(crate) async fn follow_seal(
             return;
         }
         if ending == Some(Ending::RolledBack) {
-            let sealed = tokio::task::spawn_blocking(move || SealKeeper::new(&data_dir).seal_after_another()).await;
-            if let Ok(Err(error)) = sealed {
-                tracing::error!(%error, "the data directory could not be sealed: do not start a controller in it again");
-            }
-            over.send_if_modified(|over| {
-                let first = over.is_none();
-                over.get_or_insert(Ok(Ending::RolledBack));
-                first
-            });
-            return;
+            return end_after_rollback(data_dir, &over).await;
         }
         let Ok(now) = log.seal_changed(known).await else { return };
         known = now;
         // A member that was left behind may learn only now that the hand-over was undone. The next hand-over counts.
         opens_again &= known != Some(QuorumSeal::HandOverUndone);
     }
+}
+
+/// Seals the directory of a controller that did not finish the rollback itself, and ends its work.
+async fn end_after_rollback(data_dir: PathBuf, over: &watch::Sender<EndingResult>) {
+    let sealed = tokio::task::spawn_blocking(move || SealKeeper::new(&data_dir).seal_after_another()).await;
+    if let Ok(Err(error)) = sealed {
+        tracing::error!(%error, "the data directory could not be sealed: do not start a controller in it again");
+    }
+    over.send_if_modified(|over| {
+        let first = over.is_none();
+        over.get_or_insert(Ok(Ending::RolledBack));
+        first
+    });
 }
 
 /// Why there is nothing left to control.

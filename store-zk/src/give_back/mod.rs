@@ -99,6 +99,21 @@ fn ops(plan: &GiveBackPlan) -> Vec<ZkOp> {
     epoch.into_iter().chain(deletions).collect()
 }
 
+impl ZkStore {
+    /// Whether ZooKeeper has this quorum's marker, or a KRaft controller without any marker, which may be ours. Unlike
+    /// a plan, this needs no log, so a member without a majority can find out that a rollback was finished.
+    ///
+    /// # Errors
+    /// `Unavailable`, `Unauthorized`; `Invalid` if a znode can't be parsed.
+    pub async fn has_trace_of_quorum(&self) -> Result<bool> {
+        let Observed { marker, controller, .. } = find(&self.session().await?).await?.observed;
+        Ok(match marker {
+            Some((marker, _)) => marker.chain.is_some_and(|chain| chain.quorum == self.options().quorum.identity()),
+            None => controller.is_some_and(|controller| controller.kraft_epoch.is_some()),
+        })
+    }
+}
+
 #[async_trait]
 impl ControllerRole for ZkStore {
     async fn plan_give_back(&self, own: &OwnLog, image: &MetadataImage) -> Result<GiveBackPlan> {

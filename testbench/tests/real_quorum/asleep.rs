@@ -180,36 +180,40 @@ async fn a_rollback_whose_leader_died_is_finished_by_the_next_one() {
     for id in IDS {
         fleet.start_member(id).unwrap();
     }
-    let elected = |view: &FleetView| {
-        view.answering().any(|(id, status)| status.quorum.as_ref().is_some_and(|it| it.leader == Some(id.0)))
-    };
-    let view = fleet.wait("one of them leads", PATIENCE, elected).await.unwrap();
-    assert!(view.dual_writer().is_none(), "no controller acts during a rollback");
-    // The next leader completes the rollback.
-    let finished = async {
-        loop {
-            for id in IDS {
-                if let Ok(Some(report)) = ask::<RollbackReport>(&fleet.data_dir(id), &order, |_| {}).await {
-                    return report;
-                }
-            }
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-    };
-    let report = tokio::time::timeout(PATIENCE, finished).await.unwrap();
-    assert!(report.rolled_back && report.wrote, "{report:#?}");
+    until_ended(&fleet, &IDS).await;
     let session = settings.client.connector().unwrap().connect().await.unwrap();
     for path in ["/migration", "/controller"] {
         assert!(session.exists(path).await.unwrap().is_none(), "{path}");
     }
-    let ended = async {
-        while IDS.into_iter().any(|id| fleet.members()[&id].ended().is_none()) {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, ended).await.unwrap();
     for id in IDS {
         let seal = std::fs::read_to_string(fleet.data_dir(id).join("rollback.json")).unwrap();
         assert!(!seal.contains("\"done_ms\": null"), "{id}: {seal}");
     }
+}
+
+async fn until_ended(fleet: &Fleet, ids: &[NodeId]) {
+    let ended = async {
+        while ids.iter().any(|id| fleet.members()[id].ended().is_none()) {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, ended).await.unwrap();
+}
+
+/// The others finish the rollback and stop, so the dead leader never gets a majority again.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_died_in_a_rollback_learns_from_zookeeper_that_it_is_done() {
+    let folder = tempfile::tempdir().unwrap();
+    let (server, _) = seeded(425).await;
+    std::fs::write(folder.path().join("fate"), "rollback-give-back:after").unwrap();
+    let mut fleet = started_as(mortal(folder.path()), folder.path(), &server.address());
+    let leader = dual_writer(&fleet, None).await;
+    let order = Request::Rollback { dry_run: false, election_seconds: 0, despite_brokers: false };
+    ask::<RollbackReport>(&fleet.data_dir(leader), &order, |_| {}).await.unwrap_err();
+    std::fs::remove_file(folder.path().join("fate")).unwrap();
+    until_ended(&fleet, &IDS).await;
+    fleet.start_member(leader).unwrap();
+    until_ended(&fleet, &[leader]).await;
+    let seal = std::fs::read_to_string(fleet.data_dir(leader).join("rollback.json")).unwrap();
+    assert!(!seal.contains("\"done_ms\": null"), "{seal}");
 }
