@@ -24,6 +24,7 @@ const FRAME_SIZE_MAX: u32 = 64 << 20;
 const WAITING_MAX: usize = 100_000;
 
 /// ZooKeeper's request types that matter here (`ZooDefs.OpCode`).
+const DELETE: i32 = 2;
 const PING: i32 = 11;
 const MULTI: i32 = 14;
 
@@ -55,6 +56,8 @@ struct Switches {
     multis_arrived: u64,
     by_any: BTreeMap<u64, ProxyFault>,
     by_multi: BTreeMap<u64, ProxyFault>,
+    /// The bytes of an operation. After the multi that contains it the proxy lets nothing through.
+    last_operation: Option<Vec<u8>>,
 }
 
 impl Switches {
@@ -88,6 +91,18 @@ impl Shared {
     fn switches(&self) -> MutexGuard<'_, Switches> {
         self.switches.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    /// Counts a request and returns the fault for it, if any.
+    fn fault_for(&self, frame: &[u8]) -> Option<ProxyFault> {
+        let mut switches = self.switches();
+        let fault = switches.next(number_at(frame, 4)?);
+        if switches.last_operation.take_if(|bytes| frame.windows(bytes.len()).any(|it| it == *bytes)).is_none() {
+            return fault;
+        }
+        switches.refusing = true;
+        self.frozen.send_replace(true);
+        Some(ProxyFault::LoseReply)
+    }
 }
 
 /// The proxy. Dropping it cuts all connections.
@@ -113,6 +128,7 @@ impl FaultProxy {
             multis_arrived: 0,
             by_any: BTreeMap::new(),
             by_multi: BTreeMap::new(),
+            last_operation: None,
         };
         let shared = Arc::new(Shared {
             upstream,
@@ -162,6 +178,15 @@ impl FaultProxy {
                 switches.by_multi.insert(number, fault);
             }
         }
+    }
+
+    /// Lets the server process the next multi that deletes `path` (with the chroot), and loses the reply. From then on
+    /// the proxy is frozen and refuses connections, so that the client can't find out what happened.
+    pub fn isolate_after_deletion(&self, path: &str) {
+        // An operation's header is its type, a flag for the end of the multi, and an error code (`MultiHeader`).
+        let header = [&DELETE.to_be_bytes()[..], &[0], &(-1_i32).to_be_bytes()].concat();
+        let length = u32::try_from(path.len()).unwrap_or(u32::MAX).to_be_bytes();
+        self.shared.switches().last_operation = Some([&header, &length[..], path.as_bytes()].concat());
     }
 
     /// How many multis clients have sent so far, including those that are held back while nothing is passed on.
@@ -345,11 +370,7 @@ async fn give_requests(
 ) -> io::Result<()> {
     while let Some(frame) = queued.recv().await {
         thawed(shared).await;
-        let fault = match number_at(&frame, 4) {
-            Some(kind) => shared.switches().next(kind),
-            None => None,
-        };
-        match fault {
+        match shared.fault_for(&frame) {
             None => {
                 progress.sent(number_at(&frame, 0));
                 to_server.write_all(&frame).await?;
