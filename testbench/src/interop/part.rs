@@ -7,8 +7,8 @@ use controller::failure::{Failure, Fields};
 use serde::Serialize;
 
 use super::{
-    Findings, KafkaTestsOptions, Lab, OnlineOptions, configurations, differential, kafka_reads, kafka_tests, offline,
-    online, reads_kafka, rollback, served, zk_brokers,
+    FaultsOptions, Findings, KafkaTestsOptions, Lab, OnlineOptions, configurations, differential, faults, kafka_reads,
+    kafka_tests, offline, online, reads_kafka, rollback, served, zk_brokers,
 };
 
 /// A part of the tests with Kafka, in the order of a full run.
@@ -18,6 +18,8 @@ pub enum Part {
     Configurations,
     /// Kafka 3.9's own controller migrates the same ZooKeeper, and both logs have the same content
     Differential,
+    /// Disks, brokers, networks and ZooKeeper fail while our controllers govern, and no message is lost
+    Faults,
     /// Kafka's tools read our logs and snapshots, and a KRaft cluster boots from an exported directory
     KafkaReads,
     /// Apache Kafka's own integration tests pass with our controller in place of Kafka's
@@ -45,6 +47,8 @@ pub struct PartOptions {
     pub keep: Option<PathBuf>,
     /// The configurations to run, by name; all if there are none.
     pub configurations: Vec<String>,
+    /// The options of `faults`.
+    pub faults: FaultsOptions,
     /// The runs of `online`, in order.
     pub online: Vec<OnlineOptions>,
     /// The options of `kafka-tests`.
@@ -93,6 +97,7 @@ impl Part {
         match self {
             Self::Configurations => "configurations",
             Self::Differential => "differential",
+            Self::Faults => "faults",
             Self::KafkaReads => "kafka-reads",
             Self::KafkaTests => "kafka-tests",
             Self::Offline => "offline",
@@ -110,6 +115,7 @@ impl Part {
         let found = match self {
             Self::Configurations => configurations::run(lab, &options).await,
             Self::Differential => differential::run(lab, options).await,
+            Self::Faults => faults::run(lab, &options.faults, options.quick).await,
             Self::KafkaReads => kafka_reads::run(lab, options).await,
             Self::KafkaTests => kafka_tests::run(lab, &options.kafka_tests, options.quick).await,
             Self::Offline => offline::run(lab, options).await,

@@ -24,7 +24,7 @@ mod wire;
 pub use self::dump::{FilePlace, KafkaBatch, KafkaDump, KafkaRecord, RecordText};
 pub use self::install::Kafka;
 pub(crate) use self::install::tail;
-pub use self::partitions::{PartitionSeen, partitions};
+pub use self::partitions::{MetadataSeen, PartitionSeen, metadata, partitions};
 pub use self::quorum::{ControllersSecurity, quorum_leader};
 pub use self::release::{Program, Release};
 pub use self::server::{KafkaServer, ServerSpec};

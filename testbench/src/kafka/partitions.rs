@@ -2,6 +2,7 @@
 //! for topics can't be used here, because it also requests their configs, which ZooKeeper-mode brokers read from
 //! ZooKeeper, even while it is down.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use kafka_protocol::messages::{BrokerId, MetadataRequest};
@@ -10,6 +11,17 @@ use super::wire::KafkaConnection;
 
 /// The version of our requests. Kafka 2.4 supports 0 to 9, and 3.9 supports up to 12.
 const VERSION: i16 = 9;
+
+/// The cluster, as a broker knows it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MetadataSeen {
+    /// The live brokers: `HOST:PORT` by id.
+    pub brokers: BTreeMap<i32, String>,
+    /// The id of the node to which clients send their requests for the controller.
+    pub controller: Option<i32>,
+    /// All partitions.
+    pub partitions: Vec<PartitionSeen>,
+}
 
 /// A partition, as a broker knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +55,14 @@ fn ids(ids: &[BrokerId]) -> Vec<i32> {
 /// # Errors
 /// The broker does not answer, or its answer can't be read.
 pub async fn partitions(address: &str) -> Result<Vec<PartitionSeen>, String> {
+    Ok(metadata(address).await?.partitions)
+}
+
+/// The cluster, as the broker at this address knows it.
+///
+/// # Errors
+/// The broker does not answer, or its answer can't be read.
+pub async fn metadata(address: &str) -> Result<MetadataSeen, String> {
     let mut connection = KafkaConnection::open(address).await?;
     let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
     let answer = connection.ask(&request, VERSION).await?;
@@ -56,5 +76,9 @@ pub async fn partitions(address: &str) -> Result<Vec<PartitionSeen>, String> {
             isr: ids(&it.isr_nodes),
         })
     });
-    Ok(topics.collect())
+    Ok(MetadataSeen {
+        brokers: answer.brokers.iter().map(|it| (it.node_id.0, format!("{}:{}", it.host, it.port))).collect(),
+        controller: Some(answer.controller_id.0).filter(|id| *id >= 0),
+        partitions: topics.collect(),
+    })
 }

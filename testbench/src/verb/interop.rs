@@ -9,8 +9,8 @@ use serde::Serialize;
 use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, columns};
 
 use crate::interop::{
-    Captured, Judged, KafkaTestsOptions, Lab, Login, OnlineOptions, Part, PartOptions, PartReport, Phase, Whose,
-    capture,
+    Captured, FaultsOptions, Judged, KafkaTestsOptions, Lab, Login, OnlineOptions, Part, PartOptions, PartReport,
+    Phase, Whose, capture,
 };
 use crate::kafka::Release;
 use crate::repository_root;
@@ -38,6 +38,16 @@ enum Command {
     },
     /// Migrate the same ZooKeeper with Kafka 3.9's own controller, and compare both logs record by record
     Differential,
+    /// Let disks, brokers, networks and ZooKeeper fail while our controllers govern real brokers
+    Faults {
+        /// The scenarios to run, by name or label, for example failed-disk or C1 [default: all]
+        #[arg(value_name = "NAME")]
+        names: Vec<String>,
+
+        /// Test this build of zk2kraft, for example one from before a fix [default: the present one]
+        #[arg(long, value_name = "PATH")]
+        program: Option<PathBuf>,
+    },
     /// Have Kafka's tools read our logs and snapshots, and boot a KRaft cluster from an exported directory
     KafkaReads,
     /// Run Apache Kafka's own integration tests with our controller in place of Kafka's
@@ -187,9 +197,10 @@ const COMPARED: [Whose; 3] = [Whose::Ours, Whose::Ours, Whose::Kafkas];
 
 const QUICK: [Part; 5] = [Part::Configurations, Part::Differential, Part::KafkaReads, Part::KafkaTests, Part::Served];
 
-const ALL: [Part; 9] = [
+const ALL: [Part; 10] = [
     Part::Configurations,
     Part::Differential,
+    Part::Faults,
     Part::KafkaReads,
     Part::Offline,
     Part::Online,
@@ -257,6 +268,7 @@ impl Args {
         match &self.part {
             Some(Command::Configurations { .. }) => vec![Part::Configurations],
             Some(Command::Differential) => vec![Part::Differential],
+            Some(Command::Faults { .. }) => vec![Part::Faults],
             Some(Command::KafkaReads) => vec![Part::KafkaReads],
             Some(Command::KafkaTests(_)) => vec![Part::KafkaTests],
             Some(Command::Offline) => vec![Part::Offline],
@@ -286,6 +298,11 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         Some(Command::Configurations { names }) => names.clone(),
         _ => Vec::new(),
     };
+    let faults = match &args.part {
+        Some(Command::Faults { names, program }) => FaultsOptions { names: names.clone(), program: program.clone() },
+        _ => FaultsOptions::default(),
+    };
+    faults.check()?;
     let online = match &args.part {
         Some(Command::Online(online)) => {
             online.check()?;
@@ -309,6 +326,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
             quick: args.quick,
             keep: keep.clone(),
             configurations: configurations.clone(),
+            faults: faults.clone(),
             online: online.clone(),
             kafka_tests: kafka_tests.clone(),
         };

@@ -1,0 +1,68 @@
+//! A topic has another id in ZooKeeper than on its only broker, and that broker is down during `go`.
+//!
+//! The ids of a running broker are compared before the takeover. One that escapes this, and is then started in KRaft mode,
+//! sets the topic's directory aside as a stray.
+
+use controller::failure::Failure;
+use serde_json::{Value, json};
+use store_zk::client::ZkOp;
+
+use super::harness::{Cluster, Roll, Run, Setup, until};
+
+const ZNODE: &str = "/brokers/topics/single";
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+    cluster.fill_topic("single", &[&[1]], 100).await?;
+    cluster.fill_topic("shared", &[&[0, 1]], 100).await?;
+    run.step("an old tool writes the topic without its id, and the next controller generates another");
+    let original = cluster.zookeeper.get(ZNODE).await?.unwrap_or_default();
+    write_and_elect(&cluster, &json!({ "version": 1, "partitions": original["partitions"] })).await?;
+    cluster.start_controllers().await?;
+    let names_the_topic = async || cluster.operator.status().await.to_string().contains("single");
+    until("the controllers notice the other id", names_the_topic).await?;
+
+    run.step("broker 1 is stopped");
+    cluster.brokers[1].stop().await?;
+    let go = cluster.operator.run(&["go"]).await?;
+    let is_refused = go.was_refused() && cluster.zookeeper.lacks("/migration").await;
+    if run.check("`go` refuses while a broker with replicas is down", is_refused, &go) {
+        run.step("the operator insists, with --without-broker");
+        cluster.operator.run(&["go", "--without-broker", "1"]).await?;
+    }
+
+    if cluster.dual_writes().await {
+        let roll = Roll::start(&cluster, &["--brokers", "1", "--despite-partitions"])?.finish(&mut cluster).await?;
+        let is_refused = roll.was_refused() && !cluster.brokers[1].is_started();
+        if !run.check("`roll` does not start a broker whose topic ids were never compared", is_refused, &roll) {
+            return cluster.check_works().await;
+        }
+        run.step("broker 1 starts in ZooKeeper mode, as the refusal advises");
+        cluster.brokers[1].start().await?;
+        let names_the_topic = async || cluster.operator.status().await.to_string().contains("single");
+        until("the controllers notice the other id again", names_the_topic).await?;
+        let next = cluster.next(1, &["--despite-partitions"]).await?;
+        run.check("`next` refuses a broker that has a topic with another id", next.was_refused(), &next);
+        cluster.operator.require(&["rollback"]).await?;
+    } else {
+        cluster.brokers[1].start().await?;
+    }
+
+    run.step("the id is put back, as docs/one-restart.md describes");
+    write_and_elect(&cluster, &original).await?;
+    cluster.wait_until_in_sync().await?;
+    cluster.take_over().await?;
+    cluster.move_to_kraft_mode(1, &["--despite-partitions"]).await?;
+    cluster.check_works().await
+}
+
+/// Writes the topic's znode, and has the brokers elect another controller, which reads it and adds an id if it has none.
+async fn write_and_elect(cluster: &Cluster<'_>, topic: &Value) -> Result<(), Failure> {
+    let zookeeper = &cluster.zookeeper;
+    zookeeper.write(vec![ZkOp::set_data(ZNODE, topic.to_string(), None), ZkOp::delete("/controller", None)]).await?;
+    until("a broker is the controller, and the topic has an id", async || {
+        let has_id = matches!(zookeeper.get(ZNODE).await, Ok(Some(topic)) if topic["topic_id"].is_string());
+        has_id && zookeeper.has("/controller").await
+    })
+    .await
+}

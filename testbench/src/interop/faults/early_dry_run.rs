@@ -1,0 +1,37 @@
+//! `go --dry-run`, the go/no-go call, is run before the controllers have the answers of a broker that they will refuse.
+//!
+//! In real life that is a race in the first seconds. Here the broker is paused, so that it can't answer.
+
+use controller::failure::Failure;
+
+use super::harness::{Cluster, Run, Setup, until};
+
+const PROTOCOL: &str = "inter.broker.protocol.version";
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(1).broker_setting(PROTOCOL, "2.8")).await?;
+    cluster.fill_topic("orders", &[&[0]], 100).await?;
+
+    run.step("the broker is paused");
+    cluster.brokers[0].signal("STOP")?;
+    cluster.start_controllers().await?;
+    let dry_run = cluster.operator.run(&["go", "--dry-run"]).await?;
+    run.check("the dry run refuses a broker that has not answered", dry_run.was_refused(), &dry_run);
+
+    cluster.brokers[0].signal("CONT")?;
+    let names_the_protocol = async || cluster.operator.status().await.to_string().contains(PROTOCOL);
+    until("the controllers have the broker's answer", names_the_protocol).await?;
+    let dry_run = cluster.operator.run(&["go", "--dry-run"]).await?;
+    run.check("it then refuses its protocol", dry_run.was_refused() && dry_run.text.contains(PROTOCOL), &dry_run);
+
+    run.step("the protocol is raised, as the refusal advises");
+    cluster.controllers.kill();
+    cluster.brokers[0].stop().await?;
+    cluster.brokers[0].settings.remove(PROTOCOL);
+    cluster.brokers[0].start().await?;
+    cluster.start_controllers().await?;
+    let dry_run = cluster.operator.run(&["go", "--dry-run"]).await?;
+    run.check("it accepts a broker that is fit, also right after the start", dry_run.succeeded(), &dry_run);
+    cluster.operator.require(&["go"]).await?;
+    cluster.check_works().await
+}

@@ -1,0 +1,52 @@
+//! During the roll a broker comes back with an empty, formatted log directory, for example because its volume was not
+//! mounted.
+//!
+//! Replicas that others have too catch up. A partition with a single replica is in sync at once, and empty, so only its
+//! end offset from before the restart shows the loss.
+
+use std::fs;
+
+use controller::failure::Failure;
+
+use super::harness::{Cluster, Roll, Run, Setup};
+use crate::kafka::Properties;
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+    cluster.fill_topic("single", &[&[0]], 200).await?;
+    cluster.fill_topic("shared", &[&[0, 1]], 200).await?;
+    cluster.take_over().await?;
+
+    let mut roll = Roll::start(&cluster, &["--brokers", "0", "--despite-partitions"])?;
+    roll.next_request().await?.ok_or_else(|| Failure::failed("`roll` has restarted no broker"))?;
+    run.step("`roll` restarts broker 0, which finds an empty directory");
+    cluster.brokers[0].stop().await?;
+    let (log_dir, volume) = (cluster.brokers[0].log_dirs[0].clone(), run.folder.join("unmounted-volume"));
+    let cluster_id = cluster.zookeeper.get("/cluster/id").await?.unwrap_or_default();
+    let formatted = Properties::new()
+        .with("version", 1)
+        .with("node.id", 0)
+        .with("cluster.id", cluster_id["id"].as_str().unwrap_or_default());
+    fs::rename(&log_dir, &volume)
+        .and_then(|()| fs::create_dir(&log_dir))
+        .and_then(|()| formatted.write(&log_dir.join("meta.properties")))
+        .map_err(Failure::unwritten(&log_dir))?;
+    cluster.brokers[0].start_in_kraft_mode().await?;
+    roll.confirm(0)?;
+    let roll = roll.finish(&mut cluster).await?;
+    let names_the_loss = roll.was_refused() && roll.text.contains("single-0");
+    if !run.check("`roll` stops, and names the partition that has lost its messages", names_the_loss, &roll) {
+        return cluster.check_works().await;
+    }
+    let next = cluster.next(1, &["--despite-partitions"]).await?;
+    run.check("`next` allows no other restart", next.was_refused(), &next);
+
+    run.step("the volume is mounted, and broker 0 is restarted");
+    cluster.brokers[0].stop().await?;
+    fs::remove_dir_all(&log_dir).and_then(|()| fs::rename(&volume, &log_dir)).map_err(Failure::unwritten(&log_dir))?;
+    cluster.brokers[0].start_in_kraft_mode().await?;
+    cluster.check_works().await?;
+    let next = cluster.next_with_patience(1, &[]).await?;
+    run.check("the roll can go on", next.succeeded(), &next);
+    Ok(())
+}

@@ -1,0 +1,72 @@
+//! One of the two disks of a broker in ZooKeeper mode fails after `go`.
+//!
+//! The broker keeps running, and only leaves a note in `/log_dir_event_notification`. If its dead replicas stay in the
+//! ISRs, the restart of the other broker makes them the only members, and the good copies are truncated to nothing once
+//! the disk is replaced.
+
+use std::fs;
+
+use controller::failure::Failure;
+
+use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually};
+
+/// What a broker logs once it has given up a log directory (`LogManager.handleLogDirFailure`).
+const GIVEN_UP: &str = "Stopping serving logs in dir";
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    // A broker notices the failure when it next writes this checkpoint.
+    let setup = Setup::brokers(2).log_dirs(2).broker_setting("replica.high.watermark.checkpoint.interval.ms", "500");
+    let mut cluster = Cluster::start(run, setup).await?;
+    // Each replica goes to the disk that has fewer, so `spared` is alone on its disk.
+    cluster.fill_topic("led", &[&[1, 0]], 1000).await?;
+    cluster.fill_topic("spared", &[&[1, 0]], 1000).await?;
+    cluster.fill_topic("followed", &[&[0, 1]], 1000).await?;
+    cluster.take_over().await?;
+
+    run.step("a disk of broker 1 fails");
+    let mut disk = cluster.brokers[1].replica_dir("led-0")?;
+    disk.pop();
+    let is_affected = |topic: &&str| disk.join(format!("{topic}-0")).exists();
+    let (affected, spared): (Vec<_>, Vec<_>) = ["led", "spared", "followed"].into_iter().partition(is_affected);
+    let broken = fs::rename(&disk, run.folder.join("failed-disk")).and_then(|()| fs::write(&disk, ""));
+    broken.map_err(Failure::unwritten(&disk))?;
+    cluster.brokers[1].wait_for_log(GIVEN_UP).await?;
+
+    let mut shown = Vec::new();
+    let have_left = eventually(REACTION_MAX, async || {
+        shown = cluster.client.metadata(0).await.map(|seen| seen.partitions).unwrap_or_default();
+        let without_broker_1 = shown.iter().filter(|it| it.leader == Some(0) && it.isr == [0]);
+        without_broker_1.filter(|it| affected.contains(&it.topic.as_str())).count() == affected.len()
+    })
+    .await;
+    let seen = shown.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
+    run.check("the replicas on that disk lose their leadership and leave the ISRs", have_left, &seen);
+    let stay = shown.iter().filter(|it| spared.contains(&it.topic.as_str()) && it.isr.contains(&1)).count();
+    run.check("the replicas on the other disk stay in the ISRs", stay > 0 && stay == spared.len(), &seen);
+    let status = cluster.operator.run(&["status"]).await?;
+    run.check("`status` names a partition on that disk", status.text.contains("led-0"), &status);
+
+    let next = cluster.next(0, &[]).await?;
+    run.check("`next` refuses to restart the broker with the only good copies", next.was_refused(), &next);
+    if next.succeeded() {
+        run.step("broker 0 is restarted in KRaft mode, as `next` allows");
+        cluster.brokers[0].stop().await?;
+        cluster.brokers[0].start_in_kraft_mode().await?;
+    } else {
+        let written = cluster.client.write(0, "led", 0, 10).await;
+        let seen = written.as_ref().map_or_else(ToString::to_string, |()| "10 acknowledged".to_owned());
+        run.check("clients can write while the disk is broken", written.is_ok(), seen);
+    }
+
+    run.step("the disk is replaced with an empty one, and broker 1 is restarted");
+    cluster.brokers[1].stop().await?;
+    fs::remove_file(&disk).map_err(Failure::unwritten(&disk))?;
+    cluster.brokers[1].start().await?;
+    cluster.check_works().await?;
+    let notifications = cluster.zookeeper.children("/log_dir_event_notification").await?;
+    run.check("the notification is deleted", notifications.is_empty(), format_args!("{} left", notifications.len()));
+    let next = cluster.next_with_patience(1, &[]).await?;
+    run.check("the roll can go on", next.succeeded(), &next);
+    cluster.check_health().await;
+    Ok(())
+}

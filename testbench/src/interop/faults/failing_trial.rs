@@ -1,0 +1,84 @@
+//! A trial while clients write, and one broker can't reach the controllers: the fault that a trial is meant to find.
+//!
+//! To make a broker ask for something, the controllers may take a replica out of an ISR. This broker can't ask to have it
+//! back, so every such change stays until the trial is over.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use controller::failure::Failure;
+use tokio::time::sleep;
+
+use super::harness::{Cluster, FIRST_CONTROLLER, Firewall, Run, Setup};
+
+const REPLICAS: [&[i32]; 3] = [&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]];
+const MIN_INSYNC_REPLICAS: usize = 2;
+
+/// The brokers get this many seconds for their proof: enough for controllers that try again every 15 s to try three times.
+const WITHIN: &str = "40";
+
+/// The pause between two writes to each partition.
+const WRITE_EVERY: Duration = Duration::from_millis(200);
+
+/// What the writers have seen.
+#[derive(Default)]
+struct WriterExperience {
+    acknowledged: usize,
+    /// Writes that were refused for too few replicas. Other errors pass with the next retry.
+    refused: usize,
+    isr_sizes: BTreeSet<usize>,
+    /// Partitions that were led by another broker than their first replica, and by which.
+    moved: BTreeSet<(i32, i32)>,
+}
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let setup = Setup::brokers(3).setting("min.insync.replicas", &MIN_INSYNC_REPLICAS.to_string());
+    let mut cluster = Cluster::prepare(run, setup).await?;
+    let firewall = Firewall::block(run, &mut cluster.brokers[2])?;
+    cluster.start_brokers().await?;
+    cluster.fill_topic("orders", &REPLICAS, 100).await?;
+    cluster.start_controllers().await?;
+
+    run.step("a trial, while broker 2 can't reach the controllers");
+    let mut seen = WriterExperience::default();
+    let trial = tokio::select! {
+        trial = cluster.operator.run(&["go", "--trial", "1", "--within", WITHIN]) => trial?,
+        never = keep_writing(&cluster, &mut seen) => match never {},
+    };
+    let is_given_back = cluster.zookeeper.controller().await.is_some_and(|id| id < FIRST_CONTROLLER);
+    let has_failed = trial.was_refused() && trial.text.contains("broker 2") && is_given_back;
+    run.check("the trial fails, names the broker, and gives the role back", has_failed, &trial);
+    let WriterExperience { acknowledged, refused, isr_sizes, moved } = seen;
+    let is_enough = isr_sizes.first().is_some_and(|smallest| *smallest >= MIN_INSYNC_REPLICAS);
+    run.check("no ISR falls below min.insync.replicas", is_enough, format_args!("sizes {isr_sizes:?}"));
+    let counts = format_args!("{refused} refused, {acknowledged} acknowledged");
+    run.check("no write is refused for too few replicas", refused == 0 && acknowledged > 0, counts);
+    run.check("no leader moves", moved.is_empty(), format_args!("partitions and their new leaders: {moved:?}"));
+
+    run.step("the firewall is opened, and the trial is repeated");
+    firewall.open()?;
+    cluster.wait_until_in_sync().await?;
+    cluster.start_controllers().await?;
+    let trial = cluster.operator.run(&["go", "--trial", "1"]).await?;
+    run.check("the second trial passes", trial.succeeded(), &trial);
+    let topics = cluster.zookeeper.children("/brokers/topics").await?;
+    run.check("the trials leave no topic behind", topics == ["orders"], topics.join(", "));
+    cluster.check_works().await
+}
+
+async fn keep_writing(cluster: &Cluster<'_>, seen: &mut WriterExperience) -> Infallible {
+    loop {
+        for (partition, replicas) in (0..).zip(REPLICAS) {
+            if let Ok(now) = cluster.client.partition(0, "orders", partition).await {
+                seen.isr_sizes.insert(now.isr.len());
+                seen.moved.extend(now.leader.filter(|leader| *leader != replicas[0]).map(|leader| (partition, leader)));
+            }
+            match cluster.client.try_write(0, "orders", partition, 1).await {
+                Ok(()) => seen.acknowledged += 1,
+                Err(error) => seen.refused += usize::from(error.starts_with("NotEnoughReplicas")),
+            }
+        }
+        sleep(WRITE_EVERY).await;
+    }
+}

@@ -1,0 +1,159 @@
+//! The cluster's brokers, and what can happen to their machines.
+
+use std::path::{Path, PathBuf};
+
+use controller::failure::Failure;
+use store_zk::client::ZkOp;
+
+use super::run::Run;
+use super::wait::STEP_MAX;
+use super::zookeeper::{Link, ZooKeeper};
+use crate::interop::lab::{failed, port};
+use crate::kafka::{Kafka, KafkaServer, Properties, Release, ServerSpec};
+
+/// A value of `zookeeper.session.timeout.ms` for scenarios that wait for the end of a running broker's session.
+pub(crate) const SHORT_SESSION_MS: &str = "12000";
+
+/// A real broker, running or not.
+pub(crate) struct Broker {
+    pub(crate) id: i32,
+    /// Its only listener, `127.0.0.1:PORT`.
+    pub(crate) address: String,
+    pub(crate) log_dirs: Vec<PathBuf>,
+    /// Its way to ZooKeeper.
+    pub(crate) link: Link,
+    /// Its settings for the next start in ZooKeeper mode.
+    pub(crate) settings: Properties,
+    /// Additional Java options for its next start.
+    pub(crate) java: Vec<String>,
+    folder: PathBuf,
+    zookeeper_mode_release: Kafka,
+    kraft_mode_release: Kafka,
+    server: Option<KafkaServer>,
+}
+
+impl Broker {
+    /// Prepares a broker with few threads and small buffers; `more` overrides these settings.
+    pub(super) async fn new(
+        run: &Run,
+        zookeeper: &ZooKeeper,
+        id: i32,
+        log_dirs: usize,
+        more: &Properties,
+    ) -> Result<Self, Failure> {
+        let (address, link) = (format!("127.0.0.1:{}", port()?), zookeeper.link().await?);
+        let log_dirs: Vec<_> = (0..log_dirs).map(|disk| run.folder.join(format!("broker-{id}-disk-{disk}"))).collect();
+        let listed: Vec<_> = log_dirs.iter().map(|dir| dir.display().to_string()).collect();
+        let mut settings = Properties::new()
+            .with("broker.id", id)
+            .with("listeners", format!("PLAINTEXT://{address}"))
+            .with("log.dirs", listed.join(","))
+            .with("zookeeper.connect", link.proxy.address())
+            .with("zookeeper.session.timeout.ms", 60_000)
+            .with("zookeeper.connection.timeout.ms", 90_000)
+            .with("num.network.threads", 1)
+            .with("num.io.threads", 2)
+            .with("background.threads", 2)
+            .with("log.cleaner.dedupe.buffer.size", 4 << 20)
+            .with("log.index.size.max.bytes", 1 << 16);
+        more.iter().for_each(|(key, value)| settings.set(key, value));
+        Ok(Self {
+            id,
+            address,
+            log_dirs,
+            link,
+            settings,
+            java: Vec::new(),
+            folder: run.folder.clone(),
+            zookeeper_mode_release: run.lab.kafka(Release::V3_9).await?,
+            kraft_mode_release: run.lab.kafka(if run.quick { Release::V3_9 } else { Release::V4 }).await?,
+            server: None,
+        })
+    }
+
+    /// The file with its settings in ZooKeeper mode, which each such start writes.
+    pub(crate) fn zookeeper_mode_file(&self) -> PathBuf {
+        self.folder.join(format!("broker-{}.properties", self.id))
+    }
+
+    /// The place for the file that `next` or `roll` writes.
+    pub(crate) fn kraft_mode_file(&self) -> PathBuf {
+        self.folder.join(format!("broker-{}.kraft.properties", self.id))
+    }
+
+    /// Its znode in ZooKeeper mode.
+    pub(crate) fn znode(&self) -> String {
+        format!("/brokers/ids/{}", self.id)
+    }
+
+    /// Starts it in ZooKeeper mode, without waiting for it.
+    pub(crate) fn launch(&mut self) -> Result<(), Failure> {
+        self.launch_release(&self.zookeeper_mode_release.clone(), None)
+    }
+
+    /// Starts it in ZooKeeper mode, and waits until it runs.
+    pub(crate) async fn start(&mut self) -> Result<(), Failure> {
+        self.launch()?;
+        self.wait_until_started().await
+    }
+
+    /// Starts it with [`Self::kraft_mode_file`], and waits until it runs.
+    pub(crate) async fn start_in_kraft_mode(&mut self) -> Result<(), Failure> {
+        self.launch_release(&self.kraft_mode_release.clone(), Some(self.kraft_mode_file()))?;
+        self.wait_until_started().await
+    }
+
+    fn launch_release(&mut self, kafka: &Kafka, file: Option<PathBuf>) -> Result<(), Failure> {
+        let spec = ServerSpec::new(kafka, format!("broker-{}", self.id), &self.folder, self.settings.clone());
+        let server = KafkaServer::launch(ServerSpec { file, java: self.java.clone(), ..spec });
+        self.server = Some(server.map_err(failed("a broker does not start"))?);
+        Ok(())
+    }
+
+    pub(super) async fn wait_until_started(&mut self) -> Result<(), Failure> {
+        self.server()?.started().await.map_err(failed("a broker does not start"))
+    }
+
+    /// Waits until its log since the last start has this text.
+    pub(crate) async fn wait_for_log(&mut self, text: &str) -> Result<(), Failure> {
+        let what = format!("log \"{text}\"");
+        self.server()?.wait_for(|log| log.contains(text), STEP_MAX, &what).await.map_err(Failure::failed)
+    }
+
+    /// Whether it was started, and not stopped since.
+    pub(crate) fn is_started(&self) -> bool {
+        self.server.is_some()
+    }
+
+    /// Stops it as an operator does (SIGTERM), and waits for its end.
+    pub(crate) async fn stop(&mut self) -> Result<(), Failure> {
+        let stopped = self.server()?.stop().await;
+        self.server = None;
+        stopped.map_err(failed("a broker does not stop"))
+    }
+
+    /// Kills it. Its znode is deleted at once, as ZooKeeper would when the session expires: that saves the wait, and
+    /// sessions can be long enough for a busy machine.
+    pub(crate) async fn kill(&mut self, zookeeper: &ZooKeeper) -> Result<(), Failure> {
+        self.server = None;
+        match zookeeper.get(&self.znode()).await? {
+            Some(_) => zookeeper.write(vec![ZkOp::delete(self.znode(), None)]).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Sends it a signal by name, for example `STOP`.
+    pub(crate) fn signal(&mut self, signal: &str) -> Result<(), Failure> {
+        self.server()?.signal(signal).map_err(Failure::failed)
+    }
+
+    /// The directory of one of its replicas, for example of `orders-0`.
+    pub(crate) fn replica_dir(&self, partition: &str) -> Result<PathBuf, Failure> {
+        let found = self.log_dirs.iter().map(|dir| dir.join(partition)).find(|dir| Path::is_dir(dir));
+        found.ok_or_else(|| Failure::failed(format!("broker {} has no directory for {partition}", self.id)))
+    }
+
+    fn server(&mut self) -> Result<&mut KafkaServer, Failure> {
+        self.server.as_mut().ok_or_else(|| Failure::failed(format!("broker {} does not run", self.id)))
+    }
+}

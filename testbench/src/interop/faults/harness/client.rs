@@ -1,0 +1,220 @@
+//! A client of the brokers that remembers which messages were acknowledged. It speaks Kafka's protocol itself, because
+//! a Java tool for each write would take longer than the rest of a scenario.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::{Bytes, BytesMut};
+use controller::failure::Failure;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, FetchRequest, ProduceRequest, TopicName};
+use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::records::{
+    Compression, NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, Record, RecordBatchDecoder,
+    RecordBatchEncoder, RecordEncodeOptions, TimestampType,
+};
+
+use super::wait::{REACTION_MAX, eventually};
+use crate::kafka::{KafkaConnection, MetadataSeen, PartitionSeen, metadata};
+
+/// Versions that Kafka 3.9 and 4 both support, and that have topics by name.
+const PRODUCE_VERSION: i16 = 8;
+const FETCH_VERSION: i16 = 11;
+const CREATE_TOPICS_VERSION: i16 = 5;
+
+/// How long a broker may wait for its followers, or for the controller.
+const REQUEST_TIMEOUT_MS: i32 = 10_000;
+
+/// More than a scenario writes to a partition, so that one fetch returns all of it.
+const FETCH_BYTES_MAX: i32 = 8 << 20;
+
+/// A topic's name and a partition's number.
+type PartitionName = (String, i32);
+
+/// The client. Each message is a number that no other message has.
+pub(crate) struct Client {
+    /// The brokers' addresses, by id.
+    addresses: BTreeMap<i32, String>,
+    next_message: Cell<u64>,
+    acknowledged: RefCell<BTreeMap<PartitionName, BTreeSet<u64>>>,
+}
+
+/// A topic's name as Kafka's protocol has it.
+pub(crate) fn topic_name(name: &str) -> TopicName {
+    TopicName(StrBytes::from_string(name.to_owned()))
+}
+
+/// Turns one of Kafka's error codes into its name.
+pub(crate) fn accepted(error_code: i16) -> Result<(), String> {
+    ResponseError::try_from_code(error_code).map_or(Ok(()), |error| Err(format!("{error:?}")))
+}
+
+impl Client {
+    pub(super) fn new(addresses: BTreeMap<i32, String>) -> Self {
+        Self { addresses, next_message: Cell::new(0), acknowledged: RefCell::default() }
+    }
+
+    fn address(&self, broker: i32) -> Result<&str, String> {
+        self.addresses.get(&broker).map(String::as_str).ok_or_else(|| format!("there is no broker {broker}"))
+    }
+
+    /// Opens a connection to a broker.
+    pub(crate) async fn connect(&self, broker: i32) -> Result<KafkaConnection, String> {
+        KafkaConnection::open(self.address(broker)?).await
+    }
+
+    /// Sends a request to a broker.
+    pub(crate) async fn ask<R: Request>(&self, broker: i32, request: &R, version: i16) -> Result<R::Response, String> {
+        self.connect(broker).await?.ask(request, version).await
+    }
+
+    /// Sends a request to the node that broker `via` names as the controller, as Kafka's admin client does.
+    pub(crate) async fn ask_controller<R: Request>(
+        &self,
+        via: i32,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, String> {
+        let seen = self.metadata(via).await?;
+        let address = seen.controller.and_then(|id| seen.brokers.get(&id));
+        let address = address.ok_or_else(|| format!("broker {via} knows no controller"))?;
+        KafkaConnection::open(address).await?.ask(request, version).await
+    }
+
+    /// The cluster as a broker shows it to its clients.
+    pub(crate) async fn metadata(&self, broker: i32) -> Result<MetadataSeen, String> {
+        metadata(self.address(broker)?).await
+    }
+
+    /// A partition as a broker shows it.
+    pub(crate) async fn partition(&self, broker: i32, topic: &str, partition: i32) -> Result<PartitionSeen, String> {
+        let mut all = self.metadata(broker).await?.partitions.into_iter();
+        all.find(|it| it.topic == topic && it.partition == partition)
+            .ok_or_else(|| format!("broker {broker} does not know {topic}-{partition}"))
+    }
+
+    /// Creates a topic with these replicas for each partition, with retries, and waits until broker `via` knows it.
+    pub(crate) async fn create_topic(&self, via: i32, name: &str, replicas: &[&[i32]]) -> Result<(), Failure> {
+        let assignments = (0..).zip(replicas).map(|(partition, brokers)| {
+            let brokers = brokers.iter().copied().map(BrokerId).collect();
+            CreatableReplicaAssignment::default().with_partition_index(partition).with_broker_ids(brokers)
+        });
+        let topic = CreatableTopic::default()
+            .with_name(topic_name(name))
+            .with_num_partitions(-1)
+            .with_replication_factor(-1)
+            .with_assignments(assignments.collect());
+        let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(REQUEST_TIMEOUT_MS);
+        let mut answer = Ok(());
+        let created = eventually(REACTION_MAX, async || {
+            let response = self.ask_controller(via, &request, CREATE_TOPICS_VERSION).await;
+            answer = response.and_then(|response| response.topics.iter().try_for_each(|it| accepted(it.error_code)));
+            self.partition(via, name, 0).await.is_ok_and(|it| it.leader.is_some())
+        });
+        match created.await {
+            true => Ok(()),
+            false => Err(Failure::failed(format!("the topic {name} was not created")).whys(answer.err())),
+        }
+    }
+
+    async fn leader(&self, via: i32, topic: &str, partition: i32) -> Result<i32, String> {
+        self.partition(via, topic, partition).await?.leader.ok_or_else(|| "there is no leader".to_owned())
+    }
+
+    /// Writes one batch of messages with `acks=all` to the leader that broker `via` names. It tries once.
+    ///
+    /// # Errors
+    /// They were not acknowledged: the name of Kafka's error, or another reason.
+    pub(crate) async fn try_write(&self, via: i32, topic: &str, partition: i32, count: u64) -> Result<(), String> {
+        let leader = self.leader(via, topic, partition).await?;
+        let first = self.next_message.replace(self.next_message.get() + count);
+        let messages = first..first + count;
+        let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch(messages.clone())?));
+        let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![data]);
+        let request =
+            ProduceRequest::default().with_acks(-1).with_timeout_ms(REQUEST_TIMEOUT_MS).with_topic_data(vec![data]);
+        let response = self.ask(leader, &request, PRODUCE_VERSION).await?;
+        let answer = response.responses.first().and_then(|topic| topic.partition_responses.first());
+        accepted(answer.ok_or("the response has no partition")?.error_code)?;
+        self.acknowledged.borrow_mut().entry((topic.to_owned(), partition)).or_default().extend(messages);
+        Ok(())
+    }
+
+    /// As [`Self::try_write`], with retries as a producer makes them.
+    pub(crate) async fn write(&self, via: i32, topic: &str, partition: i32, count: u64) -> Result<(), Failure> {
+        let mut written = Ok(());
+        eventually(REACTION_MAX, async || {
+            written = self.try_write(via, topic, partition, count).await;
+            written.is_ok()
+        })
+        .await;
+        written.map_err(|reason| Failure::failed(format!("{topic}-{partition} takes no writes")).why(reason))
+    }
+
+    /// The messages that a consumer gets from a partition.
+    async fn read(&self, via: i32, topic: &str, partition: i32) -> Result<BTreeSet<u64>, String> {
+        let wanted = FetchPartition::default().with_partition(partition).with_partition_max_bytes(FETCH_BYTES_MAX);
+        let wanted = FetchTopic::default().with_topic(topic_name(topic)).with_partitions(vec![wanted]);
+        let request = FetchRequest::default().with_max_bytes(FETCH_BYTES_MAX).with_topics(vec![wanted]);
+        let response = self.ask(self.leader(via, topic, partition).await?, &request, FETCH_VERSION).await?;
+        let answer = response.responses.first().and_then(|topic| topic.partitions.first());
+        let answer = answer.ok_or("the response has no partition")?;
+        accepted(answer.error_code)?;
+        messages_in(answer.records.clone().unwrap_or_default())
+    }
+
+    /// The number of acknowledged messages.
+    pub(super) fn acknowledged(&self) -> usize {
+        self.acknowledged.borrow().values().map(BTreeSet::len).sum()
+    }
+
+    /// Reads every partition that was written to. Returns a sentence for each that lacks acknowledged messages.
+    pub(super) async fn losses(&self, via: i32) -> Vec<String> {
+        let acknowledged = self.acknowledged.borrow().clone();
+        let mut losses = Vec::new();
+        for ((topic, partition), wanted) in acknowledged {
+            let count = wanted.len();
+            match self.read(via, &topic, partition).await.map(|there| wanted.difference(&there).count()) {
+                Ok(0) => {}
+                Ok(lost) => losses.push(format!("{topic}-{partition}: {lost} of {count} lost")),
+                Err(reason) => losses.push(format!("{topic}-{partition}: {count} can't be read: {reason}")),
+            }
+        }
+        losses
+    }
+}
+
+/// One record batch with these messages.
+fn batch(messages: Range<u64>) -> Result<Bytes, String> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let record = |(index, message): (i32, u64)| Record {
+        transactional: false,
+        control: false,
+        partition_leader_epoch: NO_PARTITION_LEADER_EPOCH,
+        producer_id: NO_PRODUCER_ID,
+        producer_epoch: NO_PRODUCER_EPOCH,
+        timestamp_type: TimestampType::Creation,
+        offset: index.into(),
+        // The encoder begins another batch wherever the sequence does not grow with the offset.
+        sequence: NO_SEQUENCE + index,
+        timestamp: now.as_millis().try_into().unwrap_or_default(),
+        key: None,
+        value: Some(Bytes::copy_from_slice(&message.to_be_bytes())),
+        headers: Default::default(),
+    };
+    let records: Vec<_> = (0..).zip(messages).map(record).collect();
+    let (mut bytes, options) = (BytesMut::new(), RecordEncodeOptions { version: 2, compression: Compression::None });
+    RecordBatchEncoder::encode(&mut bytes, &records, &options).map_err(|error| error.to_string())?;
+    Ok(bytes.freeze())
+}
+
+fn messages_in(mut batches: Bytes) -> Result<BTreeSet<u64>, String> {
+    let batches = RecordBatchDecoder::decode_all(&mut batches).map_err(|error| error.to_string())?;
+    let values = batches.into_iter().flat_map(|batch| batch.records).filter_map(|record| record.value);
+    Ok(values.filter_map(|value| value.as_ref().try_into().ok()).map(u64::from_be_bytes).collect())
+}

@@ -1,0 +1,271 @@
+//! A small real cluster, and the steps and checks that scenarios share.
+
+use std::time::Duration;
+
+use controller::failure::Failure;
+use metadata_core::id::NodeId;
+
+use super::brokers::Broker;
+use super::client::Client;
+use super::controllers::Controllers;
+use super::operator::{CommandOutput, Operator};
+use super::run::Run;
+use super::wait::{REACTION_MAX, STEP_MAX, eventually, until};
+use super::zookeeper::ZooKeeper;
+use crate::kafka::Properties;
+
+/// How long a new leader may take until consumers get all of its messages: its followers must fetch once.
+const READABLE_WITHIN: Duration = Duration::from_secs(15);
+
+/// What a cluster is made of.
+#[derive(Debug, Clone)]
+pub(crate) struct Setup {
+    brokers: i32,
+    controllers: i32,
+    log_dirs: usize,
+    broker_settings: Properties,
+    controller_settings: Properties,
+}
+
+impl Setup {
+    /// This many brokers, with ids from 0 and one log directory each, and one controller.
+    pub(crate) fn brokers(brokers: i32) -> Self {
+        let (broker_settings, controller_settings) = (Properties::new(), Properties::new());
+        Self { brokers, controllers: 1, log_dirs: 1, broker_settings, controller_settings }
+    }
+
+    /// This many controllers, for scenarios in which their quorum matters.
+    pub(crate) fn controllers(self, controllers: i32) -> Self {
+        Self { controllers, ..self }
+    }
+
+    /// This many log directories for each broker.
+    pub(crate) fn log_dirs(self, log_dirs: usize) -> Self {
+        Self { log_dirs, ..self }
+    }
+
+    /// A line in the file of every broker.
+    pub(crate) fn broker_setting(self, key: &str, value: &str) -> Self {
+        Self { broker_settings: self.broker_settings.with(key, value), ..self }
+    }
+
+    /// A line in the controllers' file.
+    pub(crate) fn controller_setting(self, key: &str, value: &str) -> Self {
+        Self { controller_settings: self.controller_settings.with(key, value), ..self }
+    }
+
+    /// A line in the files of brokers and controllers.
+    pub(crate) fn setting(self, key: &str, value: &str) -> Self {
+        self.broker_setting(key, value).controller_setting(key, value)
+    }
+}
+
+/// A cluster. Dropping it kills all its processes.
+pub(crate) struct Cluster<'a> {
+    pub(super) run: &'a Run,
+    /// The brokers; the index is the id.
+    pub(crate) brokers: Vec<Broker>,
+    pub(crate) controllers: Controllers,
+    pub(crate) zookeeper: ZooKeeper,
+    pub(crate) operator: Operator<'a>,
+    pub(crate) client: Client,
+}
+
+impl<'a> Cluster<'a> {
+    /// Starts ZooKeeper and the brokers, in ZooKeeper mode. The controllers are not started yet.
+    pub(crate) async fn start(run: &'a Run, setup: Setup) -> Result<Self, Failure> {
+        let mut cluster = Self::prepare(run, setup).await?;
+        cluster.start_brokers().await?;
+        Ok(cluster)
+    }
+
+    /// Starts only ZooKeeper, so that single brokers can be changed before [`Self::start_brokers`].
+    pub(crate) async fn prepare(run: &'a Run, setup: Setup) -> Result<Self, Failure> {
+        let zookeeper = ZooKeeper { server: run.lab.zookeeper().await? };
+        let mut brokers = Vec::new();
+        for id in 0..setup.brokers {
+            brokers.push(Broker::new(run, &zookeeper, id, setup.log_dirs, &setup.broker_settings).await?);
+        }
+        let controllers = Controllers::new(run, &zookeeper, setup.controllers, &setup.controller_settings).await?;
+        let operator = Operator::new(run, controllers.folder.clone());
+        let client = Client::new(brokers.iter().map(|broker| (broker.id, broker.address.clone())).collect());
+        Ok(Self { run, brokers, controllers, zookeeper, operator, client })
+    }
+
+    /// Starts all brokers at the same time, and waits until they know each other.
+    pub(crate) async fn start_brokers(&mut self) -> Result<(), Failure> {
+        self.run.step("the brokers start in ZooKeeper mode");
+        self.brokers.iter_mut().try_for_each(Broker::launch)?;
+        for broker in &mut self.brokers {
+            broker.wait_until_started().await?;
+        }
+        self.wait_until_in_sync().await
+    }
+
+    /// Creates a topic with these replicas for each partition, and writes this many messages to each.
+    pub(crate) async fn fill_topic(&self, name: &str, replicas: &[&[i32]], messages: u64) -> Result<(), Failure> {
+        let via = self.any_broker()?;
+        self.client.create_topic(via, name, replicas).await?;
+        for (partition, _) in (0..).zip(replicas) {
+            self.client.write(via, name, partition, messages).await?;
+        }
+        Ok(())
+    }
+
+    /// Starts the controllers, and waits until one of them leads.
+    pub(crate) async fn start_controllers(&mut self) -> Result<(), Failure> {
+        self.run.step("the controllers start");
+        self.controllers.launch(&[])?;
+        until("a controller leads", async || self.leading_controller().await.is_some()).await
+    }
+
+    /// The controller that leads, according to `status`.
+    pub(crate) async fn leading_controller(&self) -> Option<NodeId> {
+        self.operator.status().await["quorum"]["leader"].as_i64()?.try_into().ok().map(NodeId)
+    }
+
+    /// Whether `status` says that the controllers write every change to ZooKeeper.
+    pub(crate) async fn dual_writes(&self) -> bool {
+        self.operator.status().await["driver_state"] == "DUAL_WRITE"
+    }
+
+    /// Starts the controllers, runs `go`, and waits until the ISRs that it has shrunk are complete again.
+    pub(crate) async fn take_over(&mut self) -> Result<(), Failure> {
+        self.start_controllers().await?;
+        self.run.step("go");
+        self.operator.require(&["go"]).await?;
+        self.wait_until_in_sync().await
+    }
+
+    /// Asks `next` whether this broker may be restarted, and has it write the broker's file for KRaft mode.
+    pub(crate) async fn next(&self, id: usize, flags: &[&str]) -> Result<CommandOutput, Failure> {
+        let broker = &self.brokers[id];
+        let [old, new] = [broker.zookeeper_mode_file(), broker.kraft_mode_file()].map(|it| it.display().to_string());
+        // `next` overwrites no file.
+        if broker.kraft_mode_file().exists() {
+            std::fs::remove_file(&new).map_err(Failure::unwritten(&broker.kraft_mode_file()))?;
+        }
+        self.operator.run(&[&["next", "--broker-config", &old, "--write", &new], flags].concat()).await
+    }
+
+    /// As [`Self::next`], repeated while it refuses, because the controllers need a moment to see a change.
+    pub(crate) async fn next_with_patience(&self, id: usize, flags: &[&str]) -> Result<CommandOutput, Failure> {
+        let mut next = self.next(id, flags).await;
+        eventually(REACTION_MAX, async || {
+            if next.as_ref().is_ok_and(CommandOutput::was_refused) {
+                next = self.next(id, flags).await;
+            }
+            !next.as_ref().is_ok_and(CommandOutput::was_refused)
+        })
+        .await;
+        next
+    }
+
+    /// Restarts a broker in KRaft mode as the guide says: `next` with these flags, the restart, and `wait`.
+    pub(crate) async fn move_to_kraft_mode(&mut self, id: usize, flags: &[&str]) -> Result<(), Failure> {
+        self.run.step(format_args!("broker {id} is restarted in KRaft mode"));
+        let next = self.next_with_patience(id, flags).await?;
+        if !next.succeeded() {
+            return Err(Failure::failed(format!("`next` does not allow to restart broker {id}")).why(next.to_string()));
+        }
+        self.brokers[id].stop().await?;
+        self.brokers[id].start_in_kraft_mode().await?;
+        let within = STEP_MAX.as_secs().to_string();
+        self.operator.require(&["wait", "--broker", &id.to_string(), "--within", &within]).await.map(drop)
+    }
+
+    fn any_broker(&self) -> Result<i32, Failure> {
+        let running = self.brokers.iter().find(|broker| broker.is_started());
+        running.map(|broker| broker.id).ok_or_else(|| Failure::failed("no broker runs"))
+    }
+
+    /// Succeeds if all brokers know each other, and show the same partitions, each with a leader and a complete ISR.
+    ///
+    /// # Errors
+    /// The first thing that is not so.
+    async fn in_sync(&self) -> Result<(), String> {
+        let mut first = None;
+        for Broker { id, .. } in &self.brokers {
+            let seen = self.client.metadata(*id).await?;
+            if let Some(unknown) = self.brokers.iter().find(|other| !seen.brokers.contains_key(&other.id)) {
+                return Err(format!("broker {id} does not know broker {}", unknown.id));
+            }
+            if let Some(it) = seen.partitions.iter().find(|it| it.leader.is_none() || it.isr.len() < it.replicas.len())
+            {
+                return Err(format!("broker {id} shows {it}"));
+            }
+            let mut leaders: Vec<_> =
+                seen.partitions.into_iter().map(|it| (it.topic, it.partition, it.leader)).collect();
+            leaders.sort();
+            if *first.get_or_insert_with(|| leaders.clone()) != leaders {
+                return Err(format!("broker {id} shows other leaders than broker 0"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits at most this long until every broker runs, and every replica is in sync.
+    ///
+    /// # Errors
+    /// The first thing that is still not so.
+    pub(crate) async fn in_sync_within(&self, within: Duration) -> Result<(), String> {
+        let mut state = Ok(());
+        eventually(within, async || {
+            state = self.in_sync().await;
+            state.is_ok()
+        })
+        .await;
+        state
+    }
+
+    /// Waits until every broker runs, and every replica is in sync.
+    pub(crate) async fn wait_until_in_sync(&self) -> Result<(), Failure> {
+        self.in_sync_within(STEP_MAX).await.map_err(|reason| Failure::failed("the brokers are not in sync").why(reason))
+    }
+
+    /// The HTTP status of `/health` at the leading controller, and the body.
+    pub(crate) async fn health(&self) -> Option<(u16, String)> {
+        self.controllers.health(self.leading_controller().await?).await
+    }
+
+    /// Checks that `/health` becomes 200.
+    pub(crate) async fn check_health(&self) {
+        let mut health = None;
+        let is_healthy = eventually(REACTION_MAX, async || {
+            health = self.health().await;
+            matches!(health, Some((200, _)))
+        })
+        .await;
+        let seen = match health {
+            Some((200, _)) => "200".to_owned(),
+            Some((status, body)) => format!("{status} {body}"),
+            None => "no answer".to_owned(),
+        };
+        self.run.check("/health is 200", is_healthy, seen);
+    }
+
+    /// Checks that the cluster works: every replica gets in sync, every partition takes a write, and every message that
+    /// was ever acknowledged can be read. All brokers must have been started.
+    pub(crate) async fn check_works(&self) -> Result<(), Failure> {
+        let in_sync = self.in_sync_within(2 * REACTION_MAX).await;
+        self.run.check("every replica is in sync", in_sync.is_ok(), in_sync.err().as_deref().unwrap_or("all are"));
+        // The write comes before the read, because a follower only truncates its log when it fetches.
+        let via = self.any_broker()?;
+        let partitions = self.client.metadata(via).await.map_err(Failure::failed)?.partitions;
+        let writes = partitions.iter().map(|it| self.client.write(via, &it.topic, it.partition, 1));
+        let written = futures::future::join_all(writes).await;
+        let refused: Vec<_> = written.into_iter().filter_map(Result::err).map(|it| it.to_string()).collect();
+        let seen = if refused.is_empty() { format!("all {} do", partitions.len()) } else { refused.join("; ") };
+        self.run.check("every partition takes writes", refused.is_empty() && !partitions.is_empty(), seen);
+        let mut losses = Vec::new();
+        let is_complete = eventually(READABLE_WITHIN, async || {
+            losses = self.client.losses(via).await;
+            losses.is_empty()
+        })
+        .await;
+        let acknowledged = self.client.acknowledged();
+        let seen = if is_complete { format!("all {acknowledged} were read") } else { losses.join("; ") };
+        self.run.check("no acknowledged message is lost", is_complete && acknowledged > 0, seen);
+        Ok(())
+    }
+}

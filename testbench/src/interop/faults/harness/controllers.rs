@@ -1,0 +1,106 @@
+//! Our controllers: `migrate --one-restart`, each a process.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use controller::failure::Failure;
+use kafka_config::Voters;
+use metadata_core::id::NodeId;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use zk2kraft::fleet::{Fleet, FleetSpec};
+
+use super::run::Run;
+use super::zookeeper::{Link, ZooKeeper};
+use crate::interop::lab::port;
+use crate::kafka::Properties;
+
+/// The id of the first controller. Brokers have lower ids.
+pub(crate) const FIRST_CONTROLLER: i32 = 3000;
+
+/// The controllers, running or not.
+pub(crate) struct Controllers {
+    /// The folder with their data directories and logs: the `--data-dir` of the verbs.
+    pub(crate) folder: PathBuf,
+    /// Their way to ZooKeeper.
+    pub(crate) link: Link,
+    /// The file of `--zookeeper-config` at their next start.
+    pub(crate) settings: Properties,
+    program: PathBuf,
+    /// Their addresses for brokers in KRaft mode.
+    voters: Voters,
+    /// Their addresses for brokers in ZooKeeper mode, with the host name `localhost`.
+    among_brokers: Voters,
+    fleet: Option<Fleet>,
+}
+
+impl Controllers {
+    pub(super) async fn new(run: &Run, zookeeper: &ZooKeeper, count: i32, more: &Properties) -> Result<Self, Failure> {
+        let addresses = |host: &str| {
+            let address = |id| Ok((NodeId(id), format!("{host}:{}", port()?)));
+            (FIRST_CONTROLLER..FIRST_CONTROLLER + count).map(address).collect::<Result<BTreeMap<_, _>, Failure>>()
+        };
+        let link = zookeeper.link().await?;
+        Ok(Self {
+            folder: run.folder.join("controllers"),
+            settings: more.clone().with("zookeeper.connect", link.proxy.address()),
+            link,
+            program: run.program.clone(),
+            voters: Voters(addresses("127.0.0.1")?),
+            among_brokers: Voters(addresses("localhost")?),
+            fleet: None,
+        })
+    }
+
+    /// The file with [`Self::settings`].
+    pub(crate) fn file(&self) -> PathBuf {
+        self.folder.with_extension("properties")
+    }
+
+    /// Starts all of them with these additional flags, without waiting. Those that still run are killed first.
+    pub(crate) fn launch(&mut self, flags: &[&str]) -> Result<(), Failure> {
+        self.kill();
+        let file = self.file();
+        self.settings.write(&file).map_err(Failure::unwritten(&file))?;
+        let (file, among_brokers) = (file.display().to_string(), self.among_brokers.to_string());
+        let usual = ["--zookeeper-config", &file, "--one-restart", &among_brokers, "--listen-metrics", "127.0.0.1:0"];
+        self.fleet = Some(Fleet::start(FleetSpec {
+            program: self.program.clone(),
+            folder: self.folder.clone(),
+            ids: self.voters.0.keys().copied().collect(),
+            arguments: usual.iter().chain(&["--verbose"]).chain(flags).map(|&it| it.to_owned()).collect(),
+            brokers: Some(self.voters.clone()),
+        })?);
+        Ok(())
+    }
+
+    /// Kills all of them (SIGKILL).
+    pub(crate) fn kill(&mut self) {
+        self.fleet = None;
+    }
+
+    /// Starts some of those that have ended again, as they were started before.
+    pub(crate) fn restart(&mut self, is_chosen: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
+        let fleet = self.fleet.as_mut().ok_or_else(|| Failure::failed("the controllers were not started"))?;
+        self.voters.0.keys().filter(|id| is_chosen(**id)).try_for_each(|id| fleet.start_member(*id))
+    }
+
+    /// The exit codes of those that have ended by themselves; `None` stands for a signal.
+    pub(crate) fn exit_codes(&self) -> Vec<Option<u8>> {
+        let members = self.fleet.iter().flat_map(|fleet| fleet.members().values());
+        members.filter_map(|member| Some(member.ended()?.code)).collect()
+    }
+
+    /// The HTTP status of `/health` at one of them, and the body.
+    pub(super) async fn health(&self, id: NodeId) -> Option<(u16, String)> {
+        let log = std::fs::read_to_string(self.fleet.as_ref()?.log_file(id)).ok()?;
+        let address = log.rsplit_once("metrics at http://")?.1.split_once('/')?.0;
+        let mut stream = TcpStream::connect(address).await.ok()?;
+        let request = format!("GET /health HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.ok()?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.ok()?;
+        let (head, body) = response.split_once("\r\n\r\n")?;
+        Some((head.split(' ').nth(1)?.parse().ok()?, body.trim().to_owned()))
+    }
+}

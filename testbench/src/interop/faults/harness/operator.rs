@@ -1,0 +1,135 @@
+//! The verbs of zk2kraft, as an operator types them.
+
+use std::cell::Cell;
+use std::fmt;
+use std::fs::File;
+use std::path::PathBuf;
+use std::process::Stdio;
+
+use controller::failure::{Exit, Failure};
+use serde_json::Value;
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+
+use super::run::Run;
+use crate::own::{RUN_MAX, output};
+
+/// The most characters of a command's output that a check shows. The transcript has all of it.
+const SHOWN_MAX: usize = 300;
+
+/// Runs verbs with the controllers' `--data-dir`, and writes them and their output into the transcript.
+pub(crate) struct Operator<'a> {
+    run: &'a Run,
+    data_dir: PathBuf,
+    commands: Cell<u32>,
+}
+
+/// A command that has not been waited for. Dropping it kills it.
+pub(crate) struct RunningCommand<'a> {
+    run: &'a Run,
+    typed: String,
+    child: Child,
+    output: PathBuf,
+}
+
+/// How a command ended.
+#[derive(Debug, Clone)]
+pub(crate) struct CommandOutput {
+    /// The exit code; `None` if a signal ended it.
+    code: Option<i32>,
+    /// Its stdout and stderr.
+    pub(crate) text: String,
+}
+
+impl<'a> Operator<'a> {
+    pub(super) fn new(run: &'a Run, data_dir: PathBuf) -> Self {
+        Self { run, data_dir, commands: Cell::new(0) }
+    }
+
+    fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(&self.run.program);
+        command.args(arguments).arg("--data-dir").arg(&self.data_dir).stdin(Stdio::null()).kill_on_drop(true);
+        command
+    }
+
+    /// Starts a command, for example `["go", "--trial", "5"]`, and leaves it running.
+    pub(crate) fn spawn(&self, arguments: &[&str]) -> Result<RunningCommand<'a>, Failure> {
+        let typed = format!("zk2kraft {}", arguments.join(" "));
+        self.run.transcribe(format_args!("$ {typed}"));
+        let output = self.run.folder.join(format!("command-{}.log", self.commands.replace(self.commands.get() + 1)));
+        let child = File::create(&output)
+            .and_then(|file| self.command(arguments).stdout(file.try_clone()?).stderr(file).spawn())
+            .map_err(|error| Failure::failed(format!("can't run `{typed}`")).because(&error))?;
+        Ok(RunningCommand { run: self.run, typed, child, output })
+    }
+
+    /// Runs a command to its end, whatever its exit code.
+    pub(crate) async fn run(&self, arguments: &[&str]) -> Result<CommandOutput, Failure> {
+        self.spawn(arguments)?.finish().await
+    }
+
+    /// Runs a command without whose success the scenario can't go on.
+    pub(crate) async fn require(&self, arguments: &[&str]) -> Result<CommandOutput, Failure> {
+        let output = self.run(arguments).await?;
+        match output.succeeded() {
+            true => Ok(output),
+            false => Err(Failure::failed(format!("`zk2kraft {}` failed", arguments.join(" "))).why(output.to_string())),
+        }
+    }
+
+    /// The object of `status --json`, or null. It is polled, so it is left out of the transcript.
+    pub(crate) async fn status(&self) -> Value {
+        output(self.command(&["status", "--json"])).await.map(|(_, object)| object).unwrap_or_default()
+    }
+}
+
+impl RunningCommand<'_> {
+    /// Whether it has ended.
+    pub(super) fn has_ended(&mut self) -> bool {
+        !matches!(self.child.try_wait(), Ok(None))
+    }
+
+    /// Waits for its end.
+    ///
+    /// # Errors
+    /// It hangs, or it does not understand its command line, which must not pass for a refusal.
+    pub(crate) async fn finish(mut self) -> Result<CommandOutput, Failure> {
+        let Self { run, typed, child, output } = &mut self;
+        let Ok(Ok(status)) = timeout(RUN_MAX, child.wait()).await else {
+            return Err(Failure::failed(format!("`{typed}` did not end within {} s", RUN_MAX.as_secs())));
+        };
+        let text = std::fs::read_to_string(&*output).map_err(|error| Failure::failed("no output").because(&error))?;
+        run.transcribe(format_args!("`{typed}` ended, {status}\n{text}"));
+        let output = CommandOutput { code: status.code(), text };
+        match output.ended_with(Exit::Usage) {
+            true => Err(Failure::failed(format!("`{typed}` was not understood")).why(output.to_string())),
+            false => Ok(output),
+        }
+    }
+}
+
+impl CommandOutput {
+    fn ended_with(&self, exit: Exit) -> bool {
+        self.code == Some(exit.code().into())
+    }
+
+    /// Whether the exit code is 0.
+    pub(crate) fn succeeded(&self) -> bool {
+        self.code == Some(0)
+    }
+
+    /// Whether the exit code is 3: the program has understood the command, and refuses it.
+    pub(crate) fn was_refused(&self) -> bool {
+        self.ended_with(Exit::Blocked)
+    }
+}
+
+impl fmt::Display for CommandOutput {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let words = self.text.split_whitespace().collect::<Vec<_>>().join(" ");
+        match self.code {
+            Some(code) => write!(f, "exit code {code}: {words:.SHOWN_MAX$}"),
+            None => write!(f, "killed: {words:.SHOWN_MAX$}"),
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! One run of one scenario.
+
+use std::cell::RefCell;
+use std::fmt::Display;
+use std::fs::OpenOptions;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use controller::failure::Failure;
+use serde::Serialize;
+
+use crate::interop::Lab;
+
+/// The file with every step, every command and its output.
+const TRANSCRIPT: &str = "transcript.log";
+
+/// A promise that a scenario has checked.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct Check {
+    /// What must be true, for example "no acknowledged message is lost".
+    pub(crate) promise: String,
+    /// Whether it was.
+    pub(crate) holds: bool,
+    /// What was seen, for example "500 of 1000 lost".
+    pub(crate) seen: String,
+}
+
+/// The surroundings of a scenario, and what it has found so far.
+pub(crate) struct Run {
+    pub(crate) lab: Lab,
+    /// The folder for the data and the logs of all processes.
+    pub(crate) folder: PathBuf,
+    /// The build of zk2kraft that is tested.
+    pub(super) program: PathBuf,
+    /// Whether this is the sample for CI, in which brokers stay with Kafka 3.9.
+    pub(crate) quick: bool,
+    began: Instant,
+    checks: RefCell<Vec<Check>>,
+}
+
+impl Run {
+    /// Begins a run in a folder of this name.
+    ///
+    /// # Errors
+    /// The folder can't be created.
+    pub(crate) fn new(lab: Lab, name: &str, program: &Path, quick: bool) -> Result<Self, Failure> {
+        let folder = lab.folder(name)?;
+        Ok(Self { lab, folder, program: program.to_owned(), quick, began: Instant::now(), checks: RefCell::default() })
+    }
+
+    /// Announces a step, on stderr and in the transcript.
+    pub(crate) fn step(&self, what: impl Display) {
+        self.lab.note(format_args!("{:4.0} s  {what}", self.seconds()));
+        self.transcribe(what);
+    }
+
+    /// Records whether a promise holds, and what was seen. Returns `holds`, because the scenario goes on either way: what
+    /// follows a broken promise shows the harm.
+    pub(crate) fn check(&self, promise: &str, holds: bool, seen: impl Display) -> bool {
+        self.step(format_args!("{}: {promise} ({seen})", if holds { "holds" } else { "BROKEN" }));
+        self.checks.borrow_mut().push(Check { promise: promise.to_owned(), holds, seen: seen.to_string() });
+        holds
+    }
+
+    /// The checks so far.
+    pub(crate) fn checks(&self) -> Vec<Check> {
+        self.checks.borrow().clone()
+    }
+
+    /// The time since the run began.
+    pub(crate) fn seconds(&self) -> f64 {
+        self.began.elapsed().as_secs_f64()
+    }
+
+    pub(super) fn transcribe(&self, text: impl Display) {
+        let file = OpenOptions::new().create(true).append(true).open(self.folder.join(TRANSCRIPT));
+        if let Err(error) = file.and_then(|mut file| writeln!(file, "[{:5.1}] {text}", self.seconds())) {
+            self.lab.note(format_args!("can't write {TRANSCRIPT}: {error}"));
+        }
+    }
+
+    /// Moves the folder to a place where it outlives the run, and returns that place.
+    ///
+    /// # Errors
+    /// It can't be moved.
+    pub(crate) fn keep_folder(&self, name: &str) -> std::io::Result<PathBuf> {
+        let kept = tempfile::TempDir::with_prefix(format!("faults-{name}-"))?.keep();
+        std::fs::rename(&self.folder, &kept).map(|()| kept)
+    }
+}

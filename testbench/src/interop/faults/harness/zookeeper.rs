@@ -1,0 +1,81 @@
+//! The cluster's ZooKeeper, as an operator sees it with `zookeeper-shell`.
+
+use std::sync::Arc;
+
+use controller::failure::Failure;
+use serde_json::Value;
+use store_zk::client::config::ZkClientConfig;
+use store_zk::client::{ZkCode, ZkOp, ZkSession};
+use store_zk::testkit::proxy::FaultProxy;
+use store_zk::testkit::server::ZkServer;
+
+/// A real ZooKeeper. Brokers and controllers reach it through a [`Link`] each.
+pub(crate) struct ZooKeeper {
+    pub(crate) server: ZkServer,
+}
+
+impl ZooKeeper {
+    /// Opens a session for each request, so that none depends on an earlier fault.
+    async fn session(&self) -> Result<Arc<dyn ZkSession>, Failure> {
+        Ok(ZkClientConfig::from_connect_string(&self.server.address())?.connector()?.connect().await?)
+    }
+
+    /// The JSON in a znode; `None` if there is no such znode, and null if its data is not JSON.
+    pub(crate) async fn get(&self, path: &str) -> Result<Option<Value>, Failure> {
+        match self.session().await?.get_data(path).await {
+            Ok(node) => Ok(Some(serde_json::from_slice(&node.data).unwrap_or_default())),
+            Err(error) if error.code() == Some(ZkCode::NoNode) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Whether ZooKeeper answers that the znode exists.
+    pub(crate) async fn has(&self, path: &str) -> bool {
+        matches!(self.get(path).await, Ok(Some(_)))
+    }
+
+    /// Whether ZooKeeper answers that the znode does not exist.
+    pub(crate) async fn lacks(&self, path: &str) -> bool {
+        matches!(self.get(path).await, Ok(None))
+    }
+
+    /// The names of a znode's children.
+    pub(crate) async fn children(&self, path: &str) -> Result<Vec<String>, Failure> {
+        Ok(self.session().await?.get_children(path).await?.names)
+    }
+
+    /// Applies all operations or none.
+    pub(crate) async fn write(&self, operations: Vec<ZkOp>) -> Result<(), Failure> {
+        Ok(self.session().await?.multi(operations).await.map(drop)?)
+    }
+
+    /// The id in `/controller`, if there is one.
+    pub(crate) async fn controller(&self) -> Option<i32> {
+        self.get("/controller").await.ok()??["brokerid"].as_i64()?.try_into().ok()
+    }
+
+    /// Opens another way to this ZooKeeper.
+    pub(super) async fn link(&self) -> Result<Link, Failure> {
+        let proxy = FaultProxy::start(self.server.socket_address()).await;
+        Ok(Link { proxy: proxy.map_err(|error| Failure::failed("can't start a proxy").because(&error))? })
+    }
+}
+
+/// The network between ZooKeeper and one broker, or all controllers.
+pub(crate) struct Link {
+    pub(crate) proxy: FaultProxy,
+}
+
+impl Link {
+    /// Closes all connections, and refuses new ones.
+    pub(crate) fn cut(&self) {
+        self.proxy.set_refusing(true);
+        self.proxy.cut_all();
+    }
+
+    /// Lets connections through again.
+    pub(crate) fn heal(&self) {
+        self.proxy.set_frozen(false);
+        self.proxy.set_refusing(false);
+    }
+}

@@ -1,0 +1,150 @@
+//! Faults that happen to real brokers, to ZooKeeper and to the operator while our controllers govern a cluster.
+//!
+//! Each scenario is a module with one function, which provokes a fault in a small cluster of its own, checks the effects,
+//! follows the program's advice, and ends with a cluster that works. [`harness`] has what they share. To add one, write
+//! its module and give it a row in [`SCENARIOS`] and in docs/testbench.md.
+
+mod deleted_controller;
+mod down_at_go;
+mod early_dry_run;
+mod emptied_directory;
+mod failed_disk;
+mod failing_trial;
+mod harness;
+mod left_out_broker;
+mod old_tools;
+mod permanent_trial;
+mod report;
+mod restored_zookeeper;
+mod unanswered_rollback;
+mod undone_hand_over;
+mod unseen_restart;
+mod vanishing_brokers;
+mod without_go;
+
+use std::path::PathBuf;
+
+use controller::failure::Failure;
+use futures::future::LocalBoxFuture;
+
+use self::harness::Run;
+use self::report::ScenarioReport;
+use super::{Findings, Lab};
+use crate::own;
+
+/// The options of `interop faults`.
+#[derive(Debug, Clone, Default)]
+pub struct FaultsOptions {
+    /// The scenarios to run, by name or label; all if there are none.
+    pub names: Vec<String>,
+    /// The build of zk2kraft to test; by default the one in this program.
+    pub program: Option<PathBuf>,
+}
+
+/// A fault, and how to provoke it.
+struct Scenario {
+    name: &'static str,
+    /// The numbers of the findings that it stands for.
+    labels: &'static [&'static str],
+    /// Records its checks in the run. An error means that it could not go on, not that a check has failed.
+    run: fn(&Run) -> LocalBoxFuture<'_, Result<(), Failure>>,
+}
+
+const SCENARIOS: &[Scenario] = &[
+    Scenario { name: "failed-disk", labels: &["C1"], run: |run| Box::pin(failed_disk::run(run)) },
+    Scenario { name: "unseen-restart", labels: &["C2"], run: |run| Box::pin(unseen_restart::run(run)) },
+    Scenario { name: "without-go", labels: &["C3"], run: |run| Box::pin(without_go::run(run)) },
+    Scenario { name: "deleted-controller", labels: &["C4"], run: |run| Box::pin(deleted_controller::run(run)) },
+    Scenario { name: "vanishing-brokers", labels: &["C6"], run: |run| Box::pin(vanishing_brokers::run(run)) },
+    Scenario { name: "down-at-go", labels: &["C7"], run: |run| Box::pin(down_at_go::run(run)) },
+    Scenario { name: "emptied-directory", labels: &["C7"], run: |run| Box::pin(emptied_directory::run(run)) },
+    Scenario { name: "failing-trial", labels: &["C8"], run: |run| Box::pin(failing_trial::run(run)) },
+    Scenario { name: "left-out-broker", labels: &["C8", "C12"], run: |run| Box::pin(left_out_broker::run(run)) },
+    Scenario { name: "unanswered-rollback", labels: &["C9"], run: |run| Box::pin(unanswered_rollback::run(run)) },
+    Scenario { name: "restored-zookeeper", labels: &["C10"], run: |run| Box::pin(restored_zookeeper::run(run)) },
+    Scenario { name: "undone-hand-over", labels: &["C11"], run: |run| Box::pin(undone_hand_over::run(run)) },
+    Scenario { name: "early-dry-run", labels: &["C12"], run: |run| Box::pin(early_dry_run::run(run)) },
+    Scenario { name: "permanent-trial", labels: &["C12"], run: |run| Box::pin(permanent_trial::run(run)) },
+    Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
+];
+
+/// The sample for CI.
+const QUICK: [&str; 2] = ["failed-disk", "unseen-restart"];
+
+impl Scenario {
+    fn is_called(&self, name: &str) -> bool {
+        self.name == name || self.labels.iter().any(|label| label.eq_ignore_ascii_case(name))
+    }
+}
+
+impl FaultsOptions {
+    /// Checks the options before anything is started.
+    ///
+    /// # Errors
+    /// No scenario has one of the names, or the program is not a file.
+    pub fn check(&self) -> Result<(), Failure> {
+        if let Some(unknown) = self.names.iter().find(|name| !SCENARIOS.iter().any(|it| it.is_called(name))) {
+            let known: Vec<_> = SCENARIOS.iter().map(|it| format!("{} ({})", it.name, it.labels.join(", "))).collect();
+            let next = format!("choose from {}", known.join(", ").replace(" ()", ""));
+            return Err(Failure::usage(format!("there is no scenario {unknown}")).next(next));
+        }
+        match &self.program {
+            Some(program) if !program.is_file() => Err(Failure::usage(format!("{} is not a file", program.display()))
+                .next("give --program the path of a build of zk2kraft")),
+            _ => Ok(()),
+        }
+    }
+
+    fn scenarios(&self, quick: bool) -> impl Iterator<Item = &'static Scenario> {
+        SCENARIOS.iter().filter(move |scenario| match self.names.as_slice() {
+            [] => !quick || QUICK.contains(&scenario.name),
+            names => names.iter().any(|name| scenario.is_called(name)),
+        })
+    }
+}
+
+pub(super) async fn run(lab: &Lab, options: &FaultsOptions, quick: bool) -> Result<Findings, Failure> {
+    let program = options.program.clone().map_or_else(own::program, Ok)?;
+    let mut reports = Vec::new();
+    for scenario in options.scenarios(quick) {
+        lab.note(format_args!("{}:", scenario.name));
+        let run = Run::new(Lab::new(lab.shell())?, scenario.name, &program, quick)?;
+        let ended = (scenario.run)(&run).await;
+        let mut report = ScenarioReport::new(scenario, run.checks(), ended.err(), run.seconds());
+        if !report.holds() {
+            match run.keep_folder(scenario.name) {
+                Ok(folder) => report.logs = Some(folder),
+                Err(error) => lab.note(format_args!("the logs of {} can't be kept: {error}", scenario.name)),
+            }
+        }
+        reports.push(report);
+    }
+    Ok(report::findings(&reports))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn options(names: &[&str]) -> FaultsOptions {
+        FaultsOptions { names: names.iter().map(|&name| name.to_owned()).collect(), program: None }
+    }
+
+    #[test]
+    fn scenarios_are_chosen_by_name_or_label_and_unknown_names_are_refused() {
+        let chosen = |names, quick| options(names).scenarios(quick).map(|it| it.name).collect::<Vec<_>>();
+        assert_eq!(chosen(&["c2", "failed-disk", "C1"], true), ["failed-disk", "unseen-restart"]);
+        assert_eq!(chosen(&[], true), QUICK);
+        assert_eq!(chosen(&[], false).len(), SCENARIOS.len());
+        let refusal = options(&["C1", "failed-disc"]).check().unwrap_err().lines().join("\n");
+        assert!(refusal.contains("no scenario failed-disc") && refusal.contains("failed-disk (C1)"), "{refusal}");
+    }
+
+    #[test]
+    fn every_scenario_is_documented() {
+        let page = include_str!("../../../../docs/testbench.md");
+        for Scenario { name, .. } in SCENARIOS {
+            assert!(page.contains(&format!("\n| `{name}` |")), "docs/testbench.md has no row for {name}");
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Tools from before Kafka 3.0 write their requests into ZooKeeper while our controllers govern.
+//!
+//! They get no answer, and expect the controller to watch these znodes. Ours creates a topic that is written this way. It
+//! carries out none of the other requests, so it must name each, and not let ZooKeeper go while one is left.
+
+use controller::failure::Failure;
+use serde_json::{Value, json};
+use store_zk::client::{ZkAcl, ZkOp};
+
+use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually};
+
+const DELETION: &str = "/admin/delete_topics/doomed";
+const REASSIGNMENT: &str = "/admin/reassign_partitions";
+const ELECTION: &str = "/admin/preferred_replica_election";
+const GROWN: &str = "/brokers/topics/grown";
+
+/// The brokers still run in ZooKeeper mode, which must not be the reason for a refusal.
+const FINALIZE: [&str; 3] = ["finalize", "--dry-run", "--despite-brokers"];
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+    for topic in ["doomed", "moved", "grown"] {
+        cluster.fill_topic(topic, &[&[0, 1]], 100).await?;
+    }
+    cluster.take_over().await?;
+    let before = cluster.client.metadata(0).await.map_err(Failure::failed)?.partitions;
+
+    run.step("old tools create and delete a topic, add a partition, move one, and ask for an election");
+    let create = |path: &str, data: Value| ZkOp::create(path, data.to_string(), ZkAcl::world_all());
+    let mut grown = cluster.zookeeper.get(GROWN).await?.unwrap_or_default();
+    grown["partitions"]["1"] = json!([1, 0]);
+    let requests = vec![
+        create("/config/topics/created", json!({ "version": 1, "config": {} })),
+        create("/brokers/topics/created", json!({ "version": 1, "partitions": { "0": [1, 0] } })),
+        ZkOp::create(DELETION, "", ZkAcl::world_all()),
+        ZkOp::set_data(GROWN, grown.to_string(), None),
+        create(
+            REASSIGNMENT,
+            json!({ "version": 1, "partitions": [{ "topic": "moved", "partition": 0, "replicas": [1] }] }),
+        ),
+        create(ELECTION, json!({ "version": 1, "partitions": [{ "topic": "moved", "partition": 0 }] })),
+    ];
+    cluster.zookeeper.write(requests).await?;
+
+    let written = cluster.client.write(0, "created", 0, 100).await;
+    let seen = written.as_ref().map_or_else(ToString::to_string, |()| "100 acknowledged".to_owned());
+    run.check("the new topic takes writes", written.is_ok(), seen);
+    let all = [DELETION, ELECTION, REASSIGNMENT, GROWN];
+    check_ignored(run, &cluster, "`status` names every other request as ignored", &all).await;
+    let after = cluster.client.metadata(0).await.map_err(Failure::failed)?.partitions;
+    let changed: Vec<_> = after.iter().filter(|it| it.topic != "created" && !before.contains(it)).collect();
+    let is_unchanged = changed.is_empty() && before.iter().all(|it| after.contains(it));
+    run.check("none of them is half carried out", is_unchanged, format_args!("{} partitions differ", changed.len()));
+    let finalize = cluster.operator.run(&FINALIZE).await?;
+    let names_them = finalize.was_refused() && all.iter().all(|path| finalize.text.contains(path));
+    run.check("`finalize` refuses, and names them", names_them, &finalize);
+
+    run.step("the operator withdraws the requests, as `status` advises");
+    cluster.zookeeper.write([DELETION, ELECTION, REASSIGNMENT].map(|path| ZkOp::delete(path, None)).into()).await?;
+    cluster.operator.require(&["verify", "--mend"]).await?;
+    check_ignored(run, &cluster, "`status` no longer names them", &[]).await;
+    let finalize = cluster.operator.run(&FINALIZE).await?;
+    run.check("`finalize` no longer refuses", finalize.succeeded(), &finalize);
+    cluster.check_works().await
+}
+
+/// Checks that `status` comes to list exactly these paths, which are sorted.
+async fn check_ignored(run: &Run, cluster: &Cluster<'_>, promise: &str, expected: &[&str]) {
+    let mut listed = Vec::new();
+    let is_listed = eventually(REACTION_MAX, async || {
+        let status = cluster.operator.status().await;
+        let requests = status["ignored_requests"].as_array().into_iter().flatten();
+        listed = requests.filter_map(|request| request["path"].as_str()).map(str::to_owned).collect();
+        listed.sort();
+        status["driver_state"] == "DUAL_WRITE" && listed == expected
+    })
+    .await;
+    run.check(promise, is_listed, format_args!("it lists {listed:?}"));
+}

@@ -1,0 +1,29 @@
+//! A second `go` makes a running trial permanent.
+//!
+//! An operator who reads from the first command that the brokers have their own controller again stops ours, and leaves
+//! the cluster without any.
+
+use controller::failure::Failure;
+
+use super::harness::{Cluster, FIRST_CONTROLLER, Run, Setup, until};
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(1)).await?;
+    cluster.fill_topic("orders", &[&[0]], 100).await?;
+    cluster.start_controllers().await?;
+
+    run.step("go --trial, and go");
+    let trial = cluster.operator.spawn(&["go", "--trial", "300"])?;
+    until("the trial runs", async || cluster.dual_writes().await).await?;
+    let go = cluster.operator.run(&["go"]).await?;
+    let trial = trial.finish().await?;
+    let is_ours = cluster.zookeeper.controller().await == Some(FIRST_CONTROLLER);
+    run.check("the second command succeeds, and our controller keeps the role", go.succeeded() && is_ours, &go);
+    run.check(
+        "the first does not end with 0, which would mean that the role was given back",
+        trial.was_refused(),
+        &trial,
+    );
+    cluster.check_health().await;
+    cluster.check_works().await
+}

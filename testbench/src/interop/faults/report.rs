@@ -1,0 +1,117 @@
+//! The results of the scenarios.
+
+use std::path::PathBuf;
+
+use controller::failure::Failure;
+use serde::Serialize;
+use zk2kraft::cli::columns;
+
+use super::Scenario;
+use super::harness::Check;
+use crate::interop::Findings;
+
+/// The result of a scenario.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(into = "&str")]
+enum ScenarioResult {
+    /// It ran to its end, and every check holds.
+    Holds,
+    /// A check failed, whether or not it ran to its end.
+    Broken,
+    /// No check failed, but some were never reached.
+    NotRun,
+}
+
+impl From<ScenarioResult> for &str {
+    fn from(result: ScenarioResult) -> Self {
+        match result {
+            ScenarioResult::Holds => "holds",
+            ScenarioResult::Broken => "broken",
+            ScenarioResult::NotRun => "not run",
+        }
+    }
+}
+
+/// What one scenario has shown.
+#[derive(Debug, Serialize)]
+pub(super) struct ScenarioReport {
+    scenario: &'static str,
+    labels: &'static [&'static str],
+    result: ScenarioResult,
+    seconds: f64,
+    checks: Vec<Check>,
+    /// Why it did not run to its end.
+    stopped_by: Option<String>,
+    /// The folder with the transcript and the logs, which is only kept if the scenario does not hold.
+    pub(super) logs: Option<PathBuf>,
+}
+
+impl ScenarioReport {
+    pub(super) fn new(scenario: &Scenario, checks: Vec<Check>, stopped_by: Option<Failure>, seconds: f64) -> Self {
+        let unchecked = || checks.is_empty().then(|| "it has checked nothing".to_owned());
+        let stopped_by = stopped_by.map(|failure| failure.to_string()).or_else(unchecked);
+        let result = match (checks.iter().all(|check| check.holds), &stopped_by) {
+            (false, _) => ScenarioResult::Broken,
+            (true, Some(_)) => ScenarioResult::NotRun,
+            (true, None) => ScenarioResult::Holds,
+        };
+        let (labels, seconds) = (scenario.labels, seconds.round());
+        Self { scenario: scenario.name, labels, result, seconds, checks, stopped_by, logs: None }
+    }
+
+    pub(super) fn holds(&self) -> bool {
+        self.result == ScenarioResult::Holds
+    }
+
+    fn row(&self) -> [String; 5] {
+        let held = self.checks.iter().filter(|check| check.holds).count();
+        let (result, checks) = (<&str>::from(self.result), format!("{held} of {}", self.checks.len()));
+        [self.scenario.to_owned(), self.labels.join(", "), result.to_owned(), checks, self.seconds.to_string()]
+    }
+}
+
+/// A table of the scenarios, with every check that failed and everything that did not run.
+pub(super) fn findings(reports: &[ScenarioReport]) -> Findings {
+    let mut findings = Findings::new();
+    let head = ["scenario", "label", "result", "checks that hold", "seconds"].map(str::to_owned);
+    let rows: Vec<_> = std::iter::once(head).chain(reports.iter().map(ScenarioReport::row)).collect();
+    columns(&rows, 3).into_iter().for_each(|line| findings.say(line));
+    for ScenarioReport { scenario, checks, stopped_by, logs, .. } in reports {
+        for Check { promise, seen, .. } in checks.iter().filter(|check| !check.holds) {
+            findings.broken(format!("{scenario}: not true: {promise} ({seen})"));
+        }
+        if let Some(reason) = stopped_by {
+            findings.not_run(format!("{scenario} did not run to its end: {reason}"));
+        }
+        if let Some(folder) = logs {
+            findings.say(format!("{scenario}: the transcript and the logs are in {}", folder.display()));
+        }
+    }
+    findings.field("scenarios", reports);
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::SCENARIOS;
+    use super::*;
+
+    #[test]
+    fn a_scenario_holds_only_if_it_ran_to_its_end_and_checked_something() {
+        use ScenarioResult::{Broken, Holds, NotRun};
+        let rows: [(&[bool], bool, ScenarioResult); 5] = [
+            (&[true, true], false, Holds),
+            (&[true, false], false, Broken),
+            (&[false], true, Broken),
+            (&[true], true, NotRun),
+            (&[], false, NotRun),
+        ];
+        for (checks, is_stopped, expected) in rows {
+            let check = |&holds| Check { promise: "it works".to_owned(), holds, seen: String::new() };
+            let stopped_by = is_stopped.then(|| Failure::failed("no Java"));
+            let report = ScenarioReport::new(&SCENARIOS[0], checks.iter().map(check).collect(), stopped_by, 1.0);
+            assert_eq!(report.result, expected, "{checks:?}");
+            assert_eq!(findings(&[report]).holds(), expected == Holds, "{checks:?}");
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! ZooKeeper is restored from a backup that was made before a right was revoked.
+//!
+//! Brokers in ZooKeeper mode write access control entries to ZooKeeper themselves, so the log follows what it finds there.
+//! It must not follow a ZooKeeper that has gone back in time, or the revoked right returns.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use controller::failure::Failure;
+use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
+use kafka_protocol::protocol::StrBytes;
+
+use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
+use crate::interop::lab::failed;
+
+const PRINCIPAL: &str = "User:mallory";
+const ZNODE: &str = "/kafka-acl/Topic/payments";
+
+/// Codes of Kafka's `ResourceType`, `PatternType`, `AclOperation` and `AclPermissionType`.
+const TOPIC: i8 = 2;
+const LITERAL: i8 = 3;
+const ALL: i8 = 2;
+const ALLOW: i8 = 3;
+const ACLS_VERSION: i16 = 2;
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let setup = Setup::brokers(1)
+        .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
+        .controller_setting("authorizer.class.name", STANDARD_AUTHORIZER)
+        .setting("super.users", "User:ANONYMOUS");
+    let mut cluster = Cluster::start(run, setup).await?;
+    cluster.fill_topic("payments", &[&[0]], 100).await?;
+    grant(&cluster).await?;
+    cluster.take_over().await?;
+    // A broker in ZooKeeper mode could not connect to a ZooKeeper that is older than what it has seen.
+    cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
+
+    run.step("ZooKeeper is backed up, and then the right is revoked");
+    let (data, backup) = (cluster.zookeeper.server.folder().join("data/version-2"), run.folder.join("backup"));
+    copy_files(&data, &backup).map_err(Failure::unwritten(&backup))?;
+    revoke(&cluster).await?;
+    until("the right is revoked on both sides", async || {
+        is_granted_by_broker(&cluster).await == Some(false) && is_granted_in_zookeeper(&cluster).await == Some(false)
+    })
+    .await?;
+
+    run.step("ZooKeeper is restored");
+    cluster.zookeeper.server.kill();
+    fs::remove_dir_all(&data).and_then(|()| copy_files(&backup, &data)).map_err(Failure::unwritten(&data))?;
+    fs::remove_dir_all(&backup).map_err(Failure::unwritten(&backup))?;
+    let restarted = cluster.zookeeper.server.restart().await;
+    restarted.map_err(|error| Failure::failed("ZooKeeper does not start again").because(&error))?;
+    let is_named = eventually(REACTION_MAX, async || {
+        cluster.dual_writes().await && cluster.operator.status().await["warnings"].to_string().contains("back in time")
+    })
+    .await;
+    let warnings = cluster.operator.status().await["warnings"].to_string();
+    run.check("`status` says that ZooKeeper went back in time", is_named, format_args!("warnings {warnings}"));
+    let verify = cluster.operator.run(&["verify"]).await?;
+    run.check("`verify` names the difference", !verify.succeeded() && verify.text.contains("payments"), &verify);
+    let finalize = cluster.operator.run(&["finalize", "--dry-run"]).await?;
+    run.check("`finalize` refuses", finalize.was_refused(), &finalize);
+    check_revoked(run, "the broker does not grant the right again", is_granted_by_broker(&cluster).await);
+
+    if is_named {
+        run.step("verify --mend, as the warning advises");
+        cluster.operator.require(&["verify", "--mend"]).await?;
+        check_revoked(run, "the right is revoked in ZooKeeper again", is_granted_in_zookeeper(&cluster).await);
+        cluster.check_health().await;
+        let finalize = cluster.operator.run(&["finalize", "--yes"]).await?;
+        run.check("the migration can be finalized", finalize.succeeded(), &finalize);
+        check_revoked(run, "the right stays revoked", is_granted_by_broker(&cluster).await);
+    }
+    cluster.check_works().await
+}
+
+fn check_revoked(run: &Run, promise: &str, is_granted: Option<bool>) {
+    let seen = is_granted.map_or("no answer", |is_granted| if is_granted { "it is granted" } else { "it is revoked" });
+    run.check(promise, is_granted == Some(false), seen);
+}
+
+fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir(to)?;
+    fs::read_dir(from)?.try_for_each(|file| file.and_then(|it| fs::copy(it.path(), to.join(it.file_name()))).map(drop))
+}
+
+async fn grant(cluster: &Cluster<'_>) -> Result<(), Failure> {
+    let right = AclCreation::default()
+        .with_resource_type(TOPIC)
+        .with_resource_name(StrBytes::from_static_str("payments"))
+        .with_resource_pattern_type(LITERAL)
+        .with_principal(StrBytes::from_static_str(PRINCIPAL))
+        .with_host(StrBytes::from_static_str("*"))
+        .with_operation(ALL)
+        .with_permission_type(ALLOW);
+    let request = CreateAclsRequest::default().with_creations(vec![right]);
+    cluster.client.ask(0, &request, ACLS_VERSION).await.map_err(failed("the right is not granted"))?;
+    until("the right is granted", async || is_granted_by_broker(cluster).await == Some(true)).await
+}
+
+async fn revoke(cluster: &Cluster<'_>) -> Result<(), Failure> {
+    let right = DeleteAclsFilter::default()
+        .with_resource_type_filter(TOPIC)
+        .with_resource_name_filter(None)
+        .with_pattern_type_filter(LITERAL)
+        .with_principal_filter(Some(StrBytes::from_static_str(PRINCIPAL)))
+        .with_host_filter(None)
+        .with_operation(ALL)
+        .with_permission_type(ALLOW);
+    let request = DeleteAclsRequest::default().with_filters(vec![right]);
+    cluster.client.ask(0, &request, ACLS_VERSION).await.map(drop).map_err(failed("the right is not revoked"))
+}
+
+async fn is_granted_by_broker(cluster: &Cluster<'_>) -> Option<bool> {
+    let request = DescribeAclsRequest::default()
+        .with_resource_type_filter(TOPIC)
+        .with_resource_name_filter(None)
+        .with_pattern_type_filter(LITERAL)
+        .with_principal_filter(Some(StrBytes::from_static_str(PRINCIPAL)))
+        .with_host_filter(None)
+        .with_operation(ALL)
+        .with_permission_type(ALLOW);
+    let response = cluster.client.ask(0, &request, ACLS_VERSION).await.ok()?;
+    (response.error_code == 0).then_some(!response.resources.is_empty())
+}
+
+async fn is_granted_in_zookeeper(cluster: &Cluster<'_>) -> Option<bool> {
+    Some(cluster.zookeeper.get(ZNODE).await.ok()?.is_some_and(|rights| rights.to_string().contains(PRINCIPAL)))
+}

@@ -1,0 +1,66 @@
+//! ZooKeeper applies the multi of `rollback`, the answer is lost, and the controllers stay cut off from it.
+//!
+//! A broker becomes the controller, but the others still have our address. If our controllers answer them, two controllers
+//! hand out the same producer ids, and Kafka drops the messages of one of the two producers as duplicates.
+
+use std::collections::BTreeSet;
+
+use controller::failure::Failure;
+use kafka_protocol::messages::InitProducerIdRequest;
+
+use super::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, eventually, until};
+
+/// A broker has at most two blocks of 1,000 ids (`RPCProducerIdManager`), so it must ask for another to hand out these.
+const PRODUCER_IDS: usize = 2_100;
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    // With the default, `rollback` waits for minutes.
+    let setup = Setup::brokers(2).controllers(3).controller_setting("zookeeper.connection.timeout.ms", "3000");
+    let mut cluster = Cluster::start(run, setup).await?;
+    cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
+    cluster.take_over().await?;
+
+    run.step("rollback, whose answer is lost");
+    cluster.controllers.link.proxy.isolate_after_deletion("/migration");
+    let rollback = cluster.operator.spawn(&["rollback"])?;
+    let is_a_broker = async || cluster.zookeeper.controller().await.is_some_and(|id| id < FIRST_CONTROLLER);
+    until("a broker is the controller", is_a_broker).await?;
+    cluster.controllers.link.cut();
+    let rollback = rollback.finish().await?;
+    run.check("`rollback` does not claim to know the outcome", !rollback.succeeded(), &rollback);
+
+    let of_broker_0 = producer_ids(&cluster, 0).await?;
+    run.step("broker 1 is restarted, and so forgets our address");
+    cluster.brokers[1].stop().await?;
+    cluster.brokers[1].start().await?;
+    let twice = producer_ids(&cluster, 1).await?.intersection(&of_broker_0).count();
+    run.check("no producer id is handed out twice", twice == 0, format_args!("{twice} of {PRODUCER_IDS} were"));
+    let in_sync = cluster.in_sync_within(REACTION_MAX).await;
+    let seen = in_sync.as_ref().err().map_or("broker 1 is back in the ISR", String::as_str);
+    run.check("changes of ISRs reach ZooKeeper's controller", in_sync.is_ok(), seen);
+
+    run.step("the controllers reach ZooKeeper again");
+    cluster.controllers.link.heal();
+    let have_ended = eventually(REACTION_MAX, async || cluster.controllers.exit_codes() == [Some(0); 3]).await;
+    let codes = cluster.controllers.exit_codes();
+    run.check("they finish the rollback, and stop", have_ended, format_args!("exit codes {codes:?}"));
+    cluster.check_works().await
+}
+
+/// Gets ids from a broker as new idempotent producers do. The broker refuses while it waits for a block.
+async fn producer_ids(cluster: &Cluster<'_>, broker: i32) -> Result<BTreeSet<i64>, Failure> {
+    let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
+    let mut ids = BTreeSet::new();
+    until(&format!("broker {broker} hands out {PRODUCER_IDS} producer ids"), async || {
+        let Ok(mut connection) = cluster.client.connect(broker).await else { return false };
+        while ids.len() < PRODUCER_IDS {
+            match connection.ask(&request, 4).await {
+                Ok(response) if response.error_code == 0 && ids.insert(response.producer_id.0) => {}
+                _ => return false,
+            }
+        }
+        true
+    })
+    .await?;
+    Ok(ids)
+}

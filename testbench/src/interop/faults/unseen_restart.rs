@@ -1,0 +1,72 @@
+//! A leader in ZooKeeper mode loses power, and is back before a controller has seen it gone.
+//!
+//! Kafka does not sync, so the end of the leader's log is lost. If it stays the leader, its followers cut off the same
+//! messages. ZooKeeper's controller compares the brokers' epochs to notice such a restart (`processBrokerChange`).
+
+use std::fs::OpenOptions;
+
+use controller::failure::Failure;
+
+use super::harness::{Cluster, Run, Setup, until};
+
+/// The broker that loses power.
+const LEADER: usize = 1;
+
+/// Why no controller sees that the broker is gone.
+#[derive(Clone, Copy)]
+enum Blindness {
+    CutOffFromZooKeeper,
+    Dead,
+}
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+    cluster.fill_topic("first", &[&[1, 0]], 500).await?;
+    cluster.take_over().await?;
+    lose_power(run, &mut cluster, "first", Blindness::Dead).await?;
+    if !run.quick {
+        cluster.move_to_kraft_mode(0, &[]).await?;
+        cluster.fill_topic("second", &[&[1, 0]], 500).await?;
+        lose_power(run, &mut cluster, "second", Blindness::CutOffFromZooKeeper).await?;
+    }
+    cluster.check_health().await;
+    Ok(())
+}
+
+async fn lose_power(run: &Run, cluster: &mut Cluster<'_>, topic: &str, blindness: Blindness) -> Result<(), Failure> {
+    let before = cluster.client.partition(0, topic, 0).await.map_err(Failure::failed)?;
+    if before.leader != Some(cluster.brokers[LEADER].id) || before.isr.len() < 2 {
+        return Err(Failure::failed(format!("broker {LEADER} should lead, with a follower")).why(before.to_string()));
+    }
+    let segment = cluster.brokers[LEADER].replica_dir(&format!("{topic}-0"))?.join("00000000000000000000.log");
+    let file = OpenOptions::new().write(true).open(&segment).map_err(Failure::unwritten(&segment))?;
+    let on_disk = file.metadata().map_err(Failure::unwritten(&segment))?.len();
+    cluster.client.write(0, topic, 0, 500).await?;
+
+    match blindness {
+        Blindness::Dead => {
+            run.step("the controllers die");
+            cluster.controllers.kill();
+        }
+        Blindness::CutOffFromZooKeeper => {
+            run.step("the controllers lose ZooKeeper");
+            cluster.controllers.link.cut();
+        }
+    }
+    run.step(format_args!("broker {LEADER} loses power and the last 500 messages of {topic}-0, and starts again"));
+    cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;
+    file.set_len(on_disk).map_err(Failure::unwritten(&segment))?;
+    cluster.brokers[LEADER].launch()?;
+    let znode = cluster.brokers[LEADER].znode();
+    until("the broker is back in ZooKeeper", async || cluster.zookeeper.has(&znode).await).await?;
+
+    match blindness {
+        Blindness::Dead => cluster.start_controllers().await?,
+        Blindness::CutOffFromZooKeeper => cluster.controllers.link.heal(),
+    }
+    until("the controllers write to ZooKeeper again", async || cluster.dual_writes().await).await?;
+    cluster.check_works().await?;
+    let after = cluster.client.partition(0, topic, 0).await.map_err(Failure::failed)?;
+    run.check("the follower has become the leader", after.leader == Some(0), after);
+    Ok(())
+}
