@@ -17,7 +17,8 @@ use crate::image::MetadataImage;
 use crate::leadership::{AfterClaim, Expected, KraftLeadership, Leadership};
 use crate::record::VersionedRecord;
 
-/// What a backend supports, as data. The contract suite and the migration check this before they use a feature.
+/// What a backend supports, as data. The contract suite checks this before it uses a feature, and the migration refuses
+/// a store without [`Self::full_sync`] before it claims it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Capability {
@@ -261,6 +262,9 @@ pub trait MetadataStore: Send + Sync {
     ///
     /// Claiming again with the same leadership succeeds (for example, after a lost answer or in a new session) and
     /// fences our own late writes.
+    ///
+    /// [`Claimed::next`] is [`AfterClaim::Copy`] exactly if `expected` is [`Expected::Nothing`]; the migration refuses
+    /// any other answer. Only a log differs: it always resumes.
     ///
     /// The claim is a single durable write: a claimant that dies right after it remains the holder until a newer leader
     /// claims. From then on only the writer of this claim moves [`Claimed::position`]. A store that was never claimed

@@ -8,9 +8,11 @@ use metadata_core::contract::{CASES, CaseOutcome, MemLog, MemStore, Mutant, Stor
 use metadata_core::contract::{LogHarness, LogMutant, check_log_case, log_case_names};
 use metadata_core::contract_tests;
 use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
 use metadata_core::leadership::KraftLeadership;
 use metadata_core::log::{LeaderAndEpoch, LogStore, MetadataLog};
 use metadata_core::log_contract_tests;
+use metadata_core::projection::Projection;
 use metadata_core::store::MetadataStore;
 
 struct Memory {
@@ -38,6 +40,11 @@ impl StoreHarness for Memory {
     async fn lose_answers(&mut self, count: usize) -> bool {
         self.store.lose_answers(count);
         true
+    }
+
+    async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn Projection>> {
+        self.store.fill(metadata);
+        Some(Arc::new(self.store.clone()))
     }
 }
 

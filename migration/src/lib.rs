@@ -43,6 +43,7 @@ pub mod rollback;
 mod runner;
 mod shared;
 mod status;
+mod store_answers;
 
 pub use driver::Decision;
 pub use driver::State;

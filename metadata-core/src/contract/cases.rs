@@ -61,6 +61,16 @@ macro_rules! cases {
 use Mutant::*;
 
 cases![
+    the_first_claim_asks_for_the_copy kills [FirstClaimSyncs, FirstClaimResumes],
+    a_whole_migration_loses_nothing kills [
+        FirstClaimSyncs,
+        FirstClaimResumes,
+        LoadStopsEarly,
+        LaterClaimCopies,
+        LastRecordLost,
+        ComparesNothing,
+        ComparisonOverlooksDifferences,
+    ],
     an_empty_store_loads_what_was_synced_into_it kills [LoadStopsEarly],
     a_batch_is_visible_once_it_is_acknowledged kills [LastRecordLost],
     receipts_resolve_in_the_order_of_the_calls kills [ReceiptsOutOfOrder, OrderReversed],
@@ -346,6 +356,70 @@ fn refused(result: Result<Position>, what: &str) -> std::result::Result<Error, B
         Ok(position) => Err(format!("{what} was acknowledged at {position}")),
         Err(error) => Ok(error),
     }
+}
+
+async fn the_first_claim_asks_for_the_copy(harness: &mut dyn StoreHarness) -> Verdict {
+    let store = harness.store().await;
+    let leadership = harness.next_leadership().await;
+    let survey = store.survey(&leadership, &Expected::Nothing).await.map_err(text("first survey"))?;
+    let claimed = store.claim(&leadership, &Expected::Nothing).await.map_err(text("first claim"))?;
+    // A log is never copied from: it always goes on from its end.
+    let is_log = claimed.leadership.fence == Fence::KraftEpoch;
+    let due = if is_log { AfterClaim::Resume } else { AfterClaim::Copy };
+    ensure!(survey.next == due, "the first survey announces {:?}, not {due:?}", survey.next);
+    ensure!(claimed.next == due, "the first claim asks for {:?}, not for {due:?}", claimed.next);
+    ensure!(is_log || store.capability().full_sync, "a store that is copied from must support full syncs");
+    Ok(CaseOutcome::Passed)
+}
+
+/// Takes the steps of the migration's driver: claim, copy, sync, dual-write under two leaders, and the comparison before
+/// the finalization.
+async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> Verdict {
+    let mut original = MetadataDelta::new(&MetadataImage::empty());
+    let changes = Workload::new(31).changes(original.image(), 60);
+    changes.iter().try_for_each(|change| original.replay_all(change)).map_err(|error| error.to_string())?;
+    let original = original.apply(Position::START, TimestampMs(0));
+    let Some(projection) = harness.fill(&original).await else {
+        return Ok(CaseOutcome::Skipped("no migration begins with this store"));
+    };
+    let store = harness.store().await;
+    let leadership = harness.next_leadership().await;
+    let claimed = store.claim(&leadership, &Expected::Nothing).await.map_err(text("first claim"))?;
+    ensure!(claimed.next == AfterClaim::Copy, "the first claim asks for {:?}, not for the copy", claimed.next);
+    let mut writer = store.writer(claimed).await.map_err(text("writer"))?;
+
+    let copied = load(&*store).await?;
+    ensure!(same(&copied, &original, false), "the copy is incomplete: {}", difference(&copied, &original));
+    let mut log = MetadataDelta::new(&copied);
+    log.replay_all(&features(false)).map_err(|error| error.to_string())?;
+    let copied = log.apply(Position { epoch: leadership.epoch, end_offset: Offset(500) }, TimestampMs(0));
+    writer.full_sync(&copied).await.map_err(text("the sync after the copy"))?;
+
+    let mut open = Open { store, leadership, claimed, writer, image: copied.clone() };
+    for change in Workload::new(32).changes(&open.image, 10) {
+        open.write(change).await?;
+    }
+    open.store = harness.store().await;
+    open.leadership = harness.next_leadership().await;
+    let expected = log_with(open.image.position());
+    open.claimed = open.store.claim(&open.leadership, &expected).await.map_err(text("the next leader's claim"))?;
+    open.writer = open.store.writer(open.claimed).await.map_err(text("the next leader's writer"))?;
+    match open.claimed.next {
+        AfterClaim::Copy => return Err("the next leader is asked to copy into a log that has everything".to_owned()),
+        AfterClaim::FullSync => drop(open.writer.full_sync(&open.image).await.map_err(text("the next sync"))?),
+        AfterClaim::Resume => {}
+    }
+    for change in Workload::new(33).changes(&open.image, 10) {
+        open.write(change).await?;
+    }
+    open.holds(&open.image).await?;
+
+    let now = projection.compare(&open.image, 1).await.map_err(text("comparison"))?;
+    ensure!(now.total().compared > 0, "the comparison looked at nothing");
+    ensure!(now.total().divergent == 0, "the store differs from what was written: {:?}", now.differences);
+    let earlier = projection.compare(&copied, 1).await.map_err(text("comparison"))?;
+    ensure!(earlier.total().divergent > 0, "the comparison overlooks twenty changes");
+    Ok(CaseOutcome::Passed)
 }
 
 async fn an_empty_store_loads_what_was_synced_into_it(harness: &mut dyn StoreHarness) -> Verdict {

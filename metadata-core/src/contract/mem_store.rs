@@ -12,6 +12,7 @@ use crate::id::{KRaftLeaderEpoch, NodeId, Position, TimestampMs};
 use crate::image::{MetadataDelta, MetadataImage};
 use crate::leadership::{AfterClaim, Expected, Fence, KraftLeadership, Leadership};
 use crate::metadata_version::MetadataVersion;
+use crate::projection::{Comparison, FamilyCounts, Projection};
 use crate::record::{MetadataRecord, ProducerIdsRecord, VersionedRecord};
 use crate::store::{
     Capability, Claimed, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter, Survey,
@@ -75,8 +76,13 @@ impl MemStore {
     /// A store that was never written from a log and holds this image, like ZooKeeper before its migration.
     pub fn holding(image: &MetadataImage) -> Self {
         let store = Self::default();
-        store.state().image = image.at(Position::START, image.timestamp());
+        store.fill(image);
         store
+    }
+
+    /// Replaces the content without a claim, as a controller in ZooKeeper mode writes it before the migration.
+    pub fn fill(&self, image: &MetadataImage) {
+        self.state().image = image.at(Position::START, image.timestamp());
     }
 
     /// What the store holds.
@@ -201,13 +207,29 @@ impl MemStore {
             (txn, _) => Err(Error::not_applied(ErrorKind::Invalid, format!("{txn:?} is out of order"))),
         }
     }
+
+    fn after_claim(&self, state: &State, expected: &Expected) -> AfterClaim {
+        match expected {
+            Expected::Nothing if self.is(Mutant::FirstClaimSyncs) => AfterClaim::FullSync,
+            Expected::Nothing if self.is(Mutant::FirstClaimResumes) => AfterClaim::Resume,
+            Expected::Nothing => AfterClaim::Copy,
+            Expected::Log(_) if self.is(Mutant::LaterClaimCopies) => AfterClaim::Copy,
+            Expected::Log(_) if state.synced => AfterClaim::Resume,
+            Expected::Log(_) | Expected::LogOverruling(_) => AfterClaim::FullSync,
+        }
+    }
 }
 
-fn next(state: &State, expected: &Expected) -> AfterClaim {
-    match expected {
-        Expected::Nothing => AfterClaim::Copy,
-        Expected::Log(_) if state.synced => AfterClaim::Resume,
-        Expected::Log(_) | Expected::LogOverruling(_) => AfterClaim::FullSync,
+#[async_trait]
+impl Projection for MemStore {
+    /// Compares the whole image as one entity.
+    async fn compare(&self, image: &MetadataImage, _differences_max: usize) -> Result<Comparison> {
+        if self.is(Mutant::ComparesNothing) {
+            return Ok(Comparison::default());
+        }
+        let equal = self.image().same_metadata(image) || self.is(Mutant::ComparisonOverlooksDifferences);
+        let counts = FamilyCounts { compared: 1, divergent: u64::from(!equal), ..FamilyCounts::default() };
+        Ok(Comparison { families: [("all".to_owned(), counts)].into(), ..Comparison::default() })
     }
 }
 
@@ -255,7 +277,11 @@ impl MetadataStore for MemStore {
             if !self.is(Mutant::SurveyOverlooksTheHolder) {
                 self.may_claim(&state, leadership, expected)?;
             }
-            Survey { claimed_before: state.claim.is_some(), position: state.position, next: next(&state, expected) }
+            Survey {
+                claimed_before: state.claim.is_some(),
+                position: state.position,
+                next: self.after_claim(&state, expected),
+            }
         };
         if self.is(Mutant::SurveyClaims) {
             self.claim(leadership, expected).await?;
@@ -275,7 +301,7 @@ impl MetadataStore for MemStore {
         }
         state.claim = Some(*leadership);
         state.transaction = None;
-        let next = next(&state, expected);
+        let next = self.after_claim(&state, expected);
         Ok(Claimed {
             leadership: Leadership { kraft: *leadership, fence: Fence::Token(state.claims) },
             position: state.position,

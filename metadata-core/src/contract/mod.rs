@@ -28,7 +28,9 @@ pub use mutant::{Family, KraftOnly, Mutant};
 pub use split_mix::SplitMix64;
 pub use workload::Workload;
 
+use crate::image::MetadataImage;
 use crate::leadership::KraftLeadership;
+use crate::projection::Projection;
 use crate::store::MetadataStore;
 
 /// An empty store for one case, with a way to elect leaders for it. Dropping it cleans up.
@@ -52,6 +54,13 @@ pub trait StoreHarness: Send {
         let _ = count;
         false
     }
+
+    /// Gives the empty store this metadata without a claim, as the cluster's former controller would have, and returns
+    /// the comparison of the store with an image. `None` for a store that no migration begins with, such as a log.
+    async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn Projection>> {
+        let _ = metadata;
+        None
+    }
 }
 
 /// Makes a module of tests, one for each case of the suite: `contract_tests!(memory, async { MyHarness::start().await })`.
@@ -65,6 +74,8 @@ macro_rules! contract_tests {
             use super::*;
 
             $crate::contract_tests!(@cases $harness;
+                the_first_claim_asks_for_the_copy
+                a_whole_migration_loses_nothing
                 an_empty_store_loads_what_was_synced_into_it
                 a_batch_is_visible_once_it_is_acknowledged
                 receipts_resolve_in_the_order_of_the_calls

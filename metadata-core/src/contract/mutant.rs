@@ -38,6 +38,16 @@ pub enum KraftOnly {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Mutant {
+    /// The first claim asks for a full sync, which would replace the store's metadata with an empty log.
+    FirstClaimSyncs,
+    /// The first claim asks to resume, although nothing was copied.
+    FirstClaimResumes,
+    /// The claim of a later leader asks for another copy.
+    LaterClaimCopies,
+    /// A comparison looks at nothing, and so finds no difference.
+    ComparesNothing,
+    /// A comparison counts the entities, but finds no difference.
+    ComparisonOverlooksDifferences,
     /// A batch is acknowledged, but its change is missing.
     LastRecordLost,
     /// The last record is missing when the store is loaded.
@@ -100,7 +110,12 @@ pub enum Mutant {
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 37] = [
+    pub const ALL: [Self; 42] = [
+        Self::FirstClaimSyncs,
+        Self::FirstClaimResumes,
+        Self::LaterClaimCopies,
+        Self::ComparesNothing,
+        Self::ComparisonOverlooksDifferences,
         Self::LastRecordLost,
         Self::LoadStopsEarly,
         Self::SinkErrorSwallowed,

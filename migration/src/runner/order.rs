@@ -29,6 +29,7 @@ use crate::dual_write::{
 };
 use crate::propagate::{BrokerChannel, in_zookeeper_mode};
 use crate::shared;
+use crate::store_answers::{check_capability, check_next};
 
 /// How many producer ids the log leaves to a controller in ZooKeeper mode that may be active without our knowledge: a
 /// thousand blocks. The ids suffice for nine million million such steps.
@@ -132,6 +133,10 @@ impl Shared {
                 let message = format!("ZooKeeper has not answered within {} s", look_max.as_secs());
                 Err(Error::not_applied(ErrorKind::Unavailable, message))
             });
+            if let Ok(survey) = &survey {
+                check_capability(&self.zookeeper.capability())?;
+                check_next(&expected, survey.next)?;
+            }
             (facts.marker, facts.refusal) = MarkerFinding::of(survey)?;
         }
         Ok(facts)
@@ -229,7 +234,9 @@ impl Shared {
     async fn claim_zookeeper(&self, leadership: KraftLeadership) -> Result<(Claimed, Claim)> {
         self.image_of(leadership).await?;
         let expected = self.expected();
+        check_capability(&self.zookeeper.capability())?;
         let mut claimed = self.zookeeper.claim(&leadership, &expected).await?;
+        check_next(&expected, claimed.next)?;
         if matches!(expected, Expected::LogOverruling(_)) {
             self.overrules.store(false, Ordering::Relaxed);
         }

@@ -14,7 +14,7 @@ use metadata_core::id::{Offset, Position, ZkControllerEpoch, ZkVersion};
 use metadata_core::image::{ConfigResourceType, MetadataDelta, MetadataImage};
 use metadata_core::leadership::{Expected, Fence, KraftLeadership, LogExtent, ZkClaim};
 use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog};
-use metadata_core::projection::{Comparison, FamilyCounts, Projection};
+use metadata_core::projection::{Comparison, Projection};
 use metadata_core::record::{ConfigRecord, VersionedRecord};
 use metadata_core::store::{
     Capability, Claimed, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter, Survey,
@@ -311,12 +311,14 @@ pub(crate) struct Compared(pub(crate) MemStore, pub(crate) Arc<Calls>);
 
 #[async_trait]
 impl Projection for Compared {
-    async fn compare(&self, image: &MetadataImage, _differences_max: usize) -> Result<Comparison> {
+    async fn compare(&self, image: &MetadataImage, differences_max: usize) -> Result<Comparison> {
         self.1.pass("compare").await;
-        let equal = self.0.image().same_metadata(image) && !take(&self.1.differing);
+        let mut comparison = self.0.compare(image, differences_max).await?;
+        if take(&self.1.differing) {
+            comparison.families.values_mut().for_each(|counts| counts.divergent = 1);
+        }
         self.1.comparing.subscribe().wait_for(|comparing| *comparing).await.expect("the sender is ours");
-        let counts = FamilyCounts { compared: 1, divergent: u64::from(!equal), ..FamilyCounts::default() };
-        Ok(Comparison { families: [("all".to_owned(), counts)].into(), ..Comparison::default() })
+        Ok(comparison)
     }
 }
 

@@ -5,10 +5,13 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use metadata_core::contract::{StoreHarness, leadership};
 use metadata_core::contract_tests;
-use metadata_core::leadership::KraftLeadership;
+use metadata_core::id::{Offset, Position};
+use metadata_core::image::MetadataImage;
+use metadata_core::leadership::{Expected, KraftLeadership};
+use metadata_core::projection::Projection;
 use metadata_core::store::MetadataStore;
 use store_zk::ZkStore;
-use store_zk::client::ZkConnector;
+use store_zk::client::{ZkConnector, ZkOp};
 use store_zk::fake::FakeZooKeeper;
 
 use crate::real_faults::{chroot_of_shared_server, connector};
@@ -35,6 +38,21 @@ impl StoreHarness for Harness {
     async fn next_leadership(&mut self) -> KraftLeadership {
         self.epoch += 1;
         leadership(3000 + self.epoch % 3, self.epoch)
+    }
+
+    async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn Projection>> {
+        let store = ZkStore::new(Arc::clone(&self.connector), options());
+        let first = self.next_leadership().await;
+        let claimed = store.claim(&first, &Expected::Nothing).await.expect("a claim");
+        let metadata = metadata.at(Position { epoch: first.epoch, end_offset: Offset(1) }, metadata.timestamp());
+        store.writer(claimed).await.expect("a writer").full_sync(&metadata).await.expect("the content");
+        // Without the traces of that claim, the znodes are those of a cluster that was never migrated.
+        let session = self.connector.connect().await.expect("a session");
+        let guards = session.get_children("/controller").await.expect("the controller's znode").names;
+        let traces = guards.iter().map(|name| format!("/controller/{name}"));
+        let traces = traces.chain(["/controller", "/migration"].map(str::to_owned));
+        session.multi(traces.map(|path| ZkOp::delete(&path, None)).collect()).await.expect("the deletion");
+        Some(Arc::new(store))
     }
 }
 

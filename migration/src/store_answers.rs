@@ -1,0 +1,65 @@
+//! Checks what a store says against what the driver knows itself. A store may be a plug-in, and what follows its answer
+//! can't be undone: a full sync from a log that has copied nothing would delete all of its metadata.
+
+use metadata_core::error::{Error, ErrorKind, Result};
+use metadata_core::leadership::{AfterClaim, Expected};
+use metadata_core::store::Capability;
+
+/// Checks that the store supports everything that a migration needs.
+///
+/// # Errors
+/// `Unsupported`: it has no full sync, which follows every copy.
+pub(crate) fn check_capability(store: &Capability) -> Result<()> {
+    if store.full_sync {
+        return Ok(());
+    }
+    let message = format!(
+        "the store `{}` does not support full syncs, which a migration needs right after the copy: implement \
+         `StoreWriter::full_sync`",
+        store.name
+    );
+    Err(Error::not_applied(ErrorKind::Unsupported, message))
+}
+
+/// Checks that the store asks for the copy exactly if the log has copied nothing.
+///
+/// # Errors
+/// `Invalid`: the store breaks the contract of `MetadataStore::claim`.
+pub(crate) fn check_next(expected: &Expected, next: AfterClaim) -> Result<()> {
+    let contradiction = match (expected.extent(), next) {
+        (None, AfterClaim::Copy) | (Some(_), AfterClaim::Resume | AfterClaim::FullSync) => return Ok(()),
+        (None, AfterClaim::Resume | AfterClaim::FullSync) => {
+            "the log has copied nothing yet, so this would delete the store's metadata"
+        }
+        (Some(_), AfterClaim::Copy) => "the log already has everything, so this would undo its newer changes",
+    };
+    let message = format!(
+        "the store asks for {next:?} after the claim, but {contradiction}. Its metadata is unchanged. The store is \
+         faulty: run `metadata_core::contract_tests!` on it"
+    );
+    Err(Error::not_applied(ErrorKind::Invalid, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::leadership::LogExtent;
+
+    use super::*;
+
+    #[test]
+    fn the_copy_follows_exactly_the_claim_of_a_log_that_has_copied_nothing() {
+        let allowed = |expected: Expected| {
+            [AfterClaim::Copy, AfterClaim::Resume, AfterClaim::FullSync].map(|next| check_next(&expected, next).is_ok())
+        };
+        assert_eq!(allowed(Expected::Nothing), [true, false, false]);
+        assert_eq!(allowed(Expected::Log(LogExtent::default())), [false, true, true]);
+        assert_eq!(allowed(Expected::LogOverruling(LogExtent::default())), [false, true, true]);
+    }
+
+    #[test]
+    fn a_store_without_full_syncs_is_named() {
+        assert!(check_capability(&Capability::new("etcd")).is_ok());
+        let refused = check_capability(&Capability::new("etcd").with_full_sync(false)).unwrap_err();
+        assert!(refused.to_string().contains("`etcd`"), "{refused}");
+    }
+}
