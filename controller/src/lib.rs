@@ -58,6 +58,7 @@ pub use self::report::measured::CopyTimes;
 pub use self::report::modes::BrokerModes;
 pub use self::report::refusal::{reasons_of, why_it_stopped};
 pub use self::report::served::ServedReport;
+pub use self::report::tool_requests::IgnoredRequestReport;
 pub use self::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, DifferenceReport, FamilyReport, FinalizeChecks,
     FinalizeReport, GateReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport, peak_resident_bytes,

@@ -53,6 +53,7 @@ use crate::report::chronicle::Chronicle;
 use crate::report::measured::Measured;
 use crate::report::modes::BrokerModes;
 use crate::report::refusal::reasons_of;
+use crate::report::tool_requests::ToolRequests;
 use crate::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, FinalizeChecks, FinalizeReport, GateReport, StatusReport,
     SyncedReport, UnreadyReport, VerifyReport,
@@ -152,6 +153,7 @@ pub struct Controller {
     pub(crate) measured: Arc<Measured>,
     pub(crate) handle: MigrationHandle,
     pub(crate) chronicle: Chronicle,
+    tool_requests: ToolRequests,
     running: Mutex<Option<JoinHandle<metadata_core::error::Result<()>>>>,
     /// Decides what may be written now.
     gate: Gate,
@@ -258,7 +260,7 @@ impl Controller {
             brokers_write: among_brokers.is_some(),
             ..store_options(&settings, quorum, metadata_version, deletions_share_max)
         };
-        let store = Arc::new(ZkStore::new(Arc::clone(&connector), store_options));
+        let store = Arc::new(ZkStore::new(Arc::clone(&connector), store_options.clone()));
         let measured = Arc::new(Measured::new(Arc::clone(&store)));
         let channel = brokers.as_ref().map(|brokers| {
             let channel = TcpBrokerChannel::new(brokers.channel.clone()).of_controllers(brokers.agreed.clone());
@@ -314,6 +316,8 @@ impl Controller {
         };
         let (migration, handle) = Migration::new(ports, options);
         let chronicle = Chronicle::start(handle.watch());
+        let requests_store = ZkStore::new(Arc::clone(&connector), store_options);
+        let tool_requests = ToolRequests::watch(requests_store, &log, handle.watch());
         let running = Mutex::new(Some(tokio::spawn(migration.run())));
         let gate = Gate::over(&log.image(), DivergenceBudget::default());
         let over = watch::Sender::new(None);
@@ -400,6 +404,7 @@ impl Controller {
             measured,
             handle,
             chronicle,
+            tool_requests,
             running,
             gate,
             turns,
@@ -547,6 +552,7 @@ impl Controller {
             unrepresentable_count: 0,
             held_back: Vec::new(),
             held_back_count: 0,
+            ignored_requests: self.tool_requests.reports(),
             foreign_writes: self.store.foreign_writes(),
             hold_given_up: self.log.hold_given_up(),
             copy: CopyReport::of(

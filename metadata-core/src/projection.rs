@@ -40,6 +40,8 @@ pub struct Comparison {
     pub differences: Vec<Difference>,
     /// Paths under the roots that are not understood, and were therefore not compared.
     pub unknown: Vec<String>,
+    /// Paths of requests that a tool has left in the store for its controller, and that are not carried out.
+    pub ignored_requests: Vec<String>,
 }
 
 impl Comparison {
@@ -58,7 +60,8 @@ impl Comparison {
 #[async_trait]
 pub trait Projection: Send + Sync {
     /// Walks **everything** under the projection's roots and compares it with `image`. Reads only. At most
-    /// `differences_max` differences are listed; all are counted.
+    /// `differences_max` differences are listed; all are counted. A migration is not finalized after a comparison that
+    /// has counted nothing as compared, unless the image is empty.
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`. A malformed entity is a difference, not an error.

@@ -20,7 +20,7 @@ use metadata_core::record::{VersionedRecord, ZkMigrationState};
 use metadata_core::store::{MetadataBatch, Receipt, StoreWriter, Txn};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::finalization::{Blocker, DIFFERENCES_NAMED, Finalization, divergence};
+use crate::finalization::{Blocker, DIFFERENCES_NAMED, Finalization, blockers_in_store};
 use crate::shared;
 
 /// Records that are merged into one batch for ZooKeeper when the log is ahead. Larger batches fill the multi requests
@@ -346,13 +346,13 @@ impl DualWriter {
         let mut blockers = guard(&self.before);
         if blockers.is_empty() {
             match projection.compare(&self.before, DIFFERENCES_NAMED).await {
-                Ok(comparison) => match divergence(&comparison) {
-                    None if dry_run => {
+                Ok(comparison) => {
+                    blockers = blockers_in_store(&comparison, &self.before);
+                    if blockers.is_empty() && dry_run {
                         let _ = answer.send(Ok(Finalization::Possible { compared: comparison.total().compared }));
                         return Ok(ControlFlow::Continue(()));
                     }
-                    divergent => blockers.extend(divergent),
-                },
+                }
                 Err(error) => {
                     let _ = answer.send(Err(error));
                     return Ok(ControlFlow::Continue(()));

@@ -5,7 +5,8 @@
 //! | --- | --- |
 //! | brokers | one is alive in `/brokers/ids`, is registered as a ZooKeeper-mode broker, or has replicas and is not registered as a KRaft broker |
 //! | controllers | another voter has `zookeeper.metadata.migration.enable`, or has not announced it; not checked when an operator runs `finalize`, which works with the flag set |
-//! | divergence | a znode differs from what the log says |
+//! | divergence | a znode differs from what the log says, or the comparison looked at nothing |
+//! | requests | an old tool has left a request in ZooKeeper that was not carried out |
 //! | lag | ZooKeeper lacks a record: POST_MIGRATION is appended at exactly the offset that ZooKeeper confirmed |
 
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ use metadata_core::brokers::BrokerPresence;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::{NodeId, Position};
 use metadata_core::image::MetadataImage;
-use metadata_core::projection::Comparison;
+use metadata_core::projection::{Comparison, FamilyCounts};
 
 use crate::driver::{PeerFlags, Peers};
 
@@ -53,6 +54,11 @@ pub enum Blocker {
         /// The paths of the first of them.
         first: Vec<String>,
     },
+    /// The comparison counted nothing as compared, although the log has metadata.
+    NothingCompared,
+    /// Tools have left requests at these paths. They were not carried out, and after the finalization nothing would
+    /// report them any more.
+    IgnoredRequests(Vec<String>),
     /// The log had grown each time ZooKeeper caught up.
     LogKeepsGrowing {
         /// How often finalization was tried.
@@ -83,6 +89,15 @@ impl fmt::Display for Blocker {
                 "{znodes} znodes differ from the metadata log ({}{}): `verify` shows them; a new election makes them equal",
                 first.join(", "),
                 if *znodes > first.len() as u64 { ", and more" } else { "" }
+            ),
+            Self::NothingCompared => f.write_str(
+                "the comparison with the metadata log looked at nothing, so it proves nothing: the store's \
+                 `Projection` is faulty",
+            ),
+            Self::IgnoredRequests(paths) => write!(
+                f,
+                "a tool has left requests in ZooKeeper that were not carried out: {}; `status` says what to do with each",
+                paths.join(", ")
             ),
             Self::LogKeepsGrowing { attempts } => {
                 write!(
@@ -157,11 +172,17 @@ fn brokers_left(image: &MetadataImage, present: &BTreeMap<NodeId, BrokerPresence
     blockers.extend(missing.map(|(id, replicas)| Blocker::NotMigrated { id, replicas }));
 }
 
-/// The guard on the content of ZooKeeper.
-pub(crate) fn divergence(comparison: &Comparison) -> Option<Blocker> {
-    let znodes = comparison.total().divergent;
+/// The guards on the content of ZooKeeper, which was compared with `image`.
+pub(crate) fn blockers_in_store(comparison: &Comparison, image: &MetadataImage) -> Vec<Blocker> {
+    let FamilyCounts { compared, divergent: znodes, .. } = comparison.total();
     let first = comparison.differences.iter().take(DIFFERENCES_NAMED).map(|difference| difference.entity.clone());
-    (znodes > 0).then(|| Blocker::Divergent { znodes, first: first.collect() })
+    let requests = comparison.ignored_requests.iter().take(DIFFERENCES_NAMED).cloned().collect::<Vec<_>>();
+    let blockers = [
+        (compared == 0 && !image.is_free_of_cluster_metadata()).then_some(Blocker::NothingCompared),
+        (znodes > 0).then(|| Blocker::Divergent { znodes, first: first.collect() }),
+        (!requests.is_empty()).then_some(Blocker::IgnoredRequests(requests)),
+    ];
+    blockers.into_iter().flatten().collect()
 }
 
 /// The error for a request to finalize outside dual-write.
@@ -251,10 +272,14 @@ mod tests {
     fn a_divergence_is_counted_whole_and_named_in_part() {
         let difference = |name: &str| Difference { entity: name.into(), oracle: None, candidate: None };
         let mut comparison = Comparison::default();
-        assert_eq!(divergence(&comparison), None);
+        assert_eq!(blockers_in_store(&comparison, &MetadataImage::empty()), [], "an empty log needs no comparison");
         comparison.families.insert("topics".into(), FamilyCounts { compared: 50, divergent: 12, ..Default::default() });
         comparison.differences = (0..12).map(|n| difference(&format!("/t/{n:02}"))).collect();
-        let Some(Blocker::Divergent { znodes: 12, first }) = divergence(&comparison) else { panic!("twelve differ") };
+        comparison.ignored_requests = vec!["/admin/reassign_partitions".into()];
+        let blockers = blockers_in_store(&comparison, &MetadataImage::empty());
+        let [Blocker::Divergent { znodes: 12, first }, Blocker::IgnoredRequests(_)] = &blockers[..] else {
+            panic!("{blockers:?}")
+        };
         assert_eq!((first.len(), first[0].as_str()), (10, "/t/00"));
     }
 }

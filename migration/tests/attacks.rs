@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use broker_registry::Service;
+use metadata_core::contract::{MemStore, Mutant};
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::give_back::{
     ControllerRole, GiveBackPlan, GiveBackStage, Governance, OwnLog, PartitionsSeen, RollbackKeeper,
@@ -24,7 +25,7 @@ use migration::finalization::{Blocker, Finalization, FinalizeOptions};
 use migration::rollback::{RollbackOptions, RollbackPorts, roll_back};
 use migration::{Decision, State};
 
-use crate::cluster::{CONTROLLER, Cluster, end, reach, voter};
+use crate::cluster::{CONTROLLER, Cluster, end, reach, voter, zookeeper_content};
 
 /// A cluster in dual-write whose brokers all run in KRaft mode, with this controller restarted without the flag.
 async fn leaving() -> Cluster {
@@ -284,6 +285,39 @@ async fn two_who_finalize_at_once_are_both_told_that_it_is_done() {
     let (one, other) = tokio::join!(finalize(), finalize());
     for answer in [one, other] {
         assert!(matches!(answer, Ok(Finalization::Done(_))), "{answer:?}");
+    }
+    end(handle, task).await;
+}
+
+fn over_a_broken_store(mutant: Mutant) -> Cluster {
+    let store = MemStore::broken(mutant);
+    store.fill(&zookeeper_content());
+    Cluster { store, ..Cluster::new() }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_asks_to_skip_the_copy_is_not_claimed_and_keeps_its_metadata() {
+    for mutant in [Mutant::FirstClaimSyncs, Mutant::FirstClaimResumes] {
+        let cluster = over_a_broken_store(mutant);
+        let (handle, task) = cluster.start(Service::None);
+        cluster.log.elect(CONTROLLER);
+        let status = reach(&handle, |status| matches!(status.state, State::Blocked | State::DualWrite)).await;
+        assert!(cluster.store.image().same_metadata(&zookeeper_content()), "{mutant:?}");
+        assert_eq!((status.state, cluster.calls.count("claim")), (State::Blocked, 0), "{mutant:?}");
+        assert!(status.reason.is_some_and(|reason| reason.to_string().contains("has copied nothing")));
+        end(handle, task).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_comparison_of_nothing_does_not_let_the_migration_be_finalized() {
+    let cluster = over_a_broken_store(Mutant::ComparesNothing);
+    let (handle, task) = cluster.start(Service::None);
+    cluster.log.elect(CONTROLLER);
+    cluster.in_step(&handle).await;
+    for dry_run in [true, false] {
+        let answer = handle.finalize(FinalizeOptions { despite_brokers: true, dry_run }).await.expect("an answer");
+        assert_eq!(answer, Finalization::Refused(vec![Blocker::NothingCompared]));
     }
     end(handle, task).await;
 }

@@ -47,9 +47,11 @@ mod read;
 mod store;
 #[cfg(feature = "testkit")]
 pub mod testkit;
+mod tool_requests;
 mod verify;
 pub mod znode;
 
 pub use broker_ids::ZkBrokerIds;
 pub use read::{ReadCounters, ReadTotals};
 pub use store::{ZkStore, ZkStoreOptions};
+pub use tool_requests::ToolRequest;

@@ -17,6 +17,7 @@ use crate::import::ImportContext;
 use crate::project::{Entity, EntityKind, ExpectedZnode, ProjectionContext, Projector, Settings};
 use crate::read::{BulkReader, ReadCounters};
 use crate::store::ZkStoreOptions;
+use crate::tool_requests::{ToolRequest, admin_requests};
 use crate::znode::Znode;
 use crate::znode::path::{self, Place, ROOTS};
 
@@ -50,6 +51,12 @@ pub(crate) async fn compare(
             let mut actual = actual_znodes(&reader, chunk).await?;
             for entity in chunk {
                 let mut found = actual.remove(entity).unwrap_or_default();
+                if let Entity::Topic(name) = entity
+                    && image.topics().id(name).is_some()
+                {
+                    // It is listed among the requests, because no sync removes it.
+                    found.remove(&path::pending_deletion(name));
+                }
                 if context.settings == Settings::InZooKeeper {
                     if matches!(entity, Entity::Topic(name) if image.topics().id(name).is_none()) {
                         // Configs without a topic are left where they are, and have no effect.
@@ -74,6 +81,7 @@ pub(crate) async fn compare(
         tracing::warn!("{warning}");
     }
     comparison.differences.sort_by(|one, other| one.entity.cmp(&other.entity));
+    comparison.ignored_requests = admin_requests(&reader).await?.iter().map(ToolRequest::path).collect();
     Ok(comparison)
 }
 

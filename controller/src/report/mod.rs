@@ -7,6 +7,7 @@ pub(crate) mod modes;
 pub(crate) mod reading;
 pub(crate) mod refusal;
 pub(crate) mod served;
+pub(crate) mod tool_requests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +23,7 @@ use crate::quorum::QuorumReport;
 use crate::report::measured::CopyTimes;
 use crate::report::modes::BrokerModes;
 use crate::report::served::ServedReport;
+use crate::report::tool_requests::IgnoredRequestReport;
 use crate::words::counted;
 
 /// How many warnings of a copy or a sync a report lists; all are counted.
@@ -87,6 +89,9 @@ pub struct StatusReport {
     pub held_back: Vec<HeldBackReport>,
     /// How many such things there are, listed or not.
     pub held_back_count: u64,
+    /// What old tools have requested in ZooKeeper and is not carried out; empty unless this controller dual-writes.
+    #[serde(default)]
+    pub ignored_requests: Vec<IgnoredRequestReport>,
     /// How often this process found that another client had written where it was about to write.
     pub foreign_writes: u64,
     /// Whether the log is no longer kept back to ZooKeeper's position, so that the next resumption is a full sync.
@@ -477,6 +482,13 @@ impl StatusReport {
         if self.held_back_count > 10 {
             lines.push(format!("  ... and {} more (`status --json` lists them)", self.held_back_count - 10));
         }
+        for IgnoredRequestReport { path, reason, next } in self.ignored_requests.iter().take(10) {
+            lines.push(format!("IGNORED: {path}: {reason}"));
+            lines.push(format!("  next: {next}"));
+        }
+        if self.ignored_requests.len() > 10 {
+            lines.push(format!("  ... and {} more (`status --json` lists them)", self.ignored_requests.len() - 10));
+        }
         if self.hold_given_up {
             lines.push("the log no longer reaches back to ZooKeeper's position: a full sync will follow".to_owned());
         }
@@ -594,6 +606,9 @@ pub struct VerifyReport {
     pub differences: Vec<DifferenceReport>,
     /// Paths under Kafka's roots that are not recognized.
     pub unknown: Vec<String>,
+    /// Paths of requests that old tools have left, and that are not carried out.
+    #[serde(default)]
+    pub ignored_requests: Vec<String>,
     /// What the image holds and ZooKeeper can't.
     #[serde(default)]
     pub unrepresentable: Vec<String>,
@@ -614,6 +629,7 @@ impl VerifyReport {
                 .map(|it| DifferenceReport { path: it.entity, expected: it.oracle, found: it.candidate })
                 .collect(),
             unknown: comparison.unknown,
+            ignored_requests: comparison.ignored_requests,
             unrepresentable: Vec::new(),
         }
     }
@@ -656,6 +672,7 @@ impl VerifyReport {
             lines.push(format!("and {} more", self.total.divergent - listed));
         }
         lines.extend(self.unknown.iter().map(|path| format!("not recognized, so not compared: {path}")));
+        lines.extend(self.ignored_requests.iter().map(|path| format!("a tool's request that is ignored: {path}")));
         lines.extend(self.unrepresentable.iter().map(|what| format!("ZooKeeper can't hold {what}")));
         lines
     }
@@ -698,6 +715,7 @@ mod tests {
         let comparison = Comparison {
             families: [("topics".to_owned(), counts(10, 1)), ("acls".to_owned(), counts(5, 2))].into(),
             differences: vec![Difference { entity: "/a".into(), oracle: Some("x".into()), candidate: None }],
+            ignored_requests: Vec::new(),
             unknown: vec!["/brokers/odd".into()],
         };
         let image = MetadataImage::empty().at(Position::after(Offset(9), KRaftLeaderEpoch(1)), TimestampMs(0));
@@ -774,6 +792,7 @@ mod tests {
             unrepresentable_count: 0,
             held_back: Vec::new(),
             held_back_count: 0,
+            ignored_requests: vec![(&store_zk::ToolRequest::DeleteTopic("orders".into())).into()],
             foreign_writes: 0,
             hold_given_up: false,
             copy: None,
@@ -818,6 +837,7 @@ mod tests {
             "ZooKeeper is 2 records behind, the first of them 5 ms old",
             "  broker 1 has a malformed registration: no port",
             "  broker 3 has not asked",
+            "IGNORED: /admin/delete_topics/orders: a tool that writes to ZooKeeper has asked to delete topic orders",
             "  broker 2 is not registered",
             "  WARNING: broker 2 has an odd id",
         ] {

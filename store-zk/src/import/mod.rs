@@ -265,7 +265,7 @@ impl Importer {
             return marked.into_iter().collect();
         }
         for topic in marked {
-            let reason = "delete.topic.enable is false: the topic is copied, and this mark is removed";
+            let reason = "delete.topic.enable is false: the topic is copied, and this request is ignored: delete it";
             self.findings.warn(path::pending_deletion(&topic), reason);
         }
         BTreeSet::new()

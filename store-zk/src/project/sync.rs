@@ -56,6 +56,9 @@ pub fn plan_sync(projector: &Projector<'_>, entity: &Entity, actual: &BTreeMap<S
         expected.retain(|node| !is_topic_config(&node.path));
         actual.to_mut().retain(|path, _| !is_topic_config(path));
     }
+    if let Some(request) = request_to_delete(entity, &expected, &actual) {
+        actual.to_mut().remove(&request);
+    }
     let actual = &*actual;
     let mut sync = Sync {
         entity,
@@ -73,6 +76,14 @@ pub fn plan_sync(projector: &Projector<'_>, entity: &Entity, actual: &BTreeMap<S
     }
     let plan = sync.planner.finish();
     SyncPlan { ops: plan.ops, unrepresentable: plan.unrepresentable, warnings: plan.warnings, ..sync.plan }
+}
+
+/// The path of a tool's request to delete this topic, if the log keeps the topic. The request stays, because it is
+/// reported for as long as it exists ([`ToolRequest`](crate::ToolRequest)).
+fn request_to_delete(entity: &Entity, expected: &[ExpectedZnode], actual: &BTreeMap<String, Znode>) -> Option<String> {
+    let Entity::Topic(name) = entity else { return None };
+    let is_another = || expected.iter().any(|node| is_another_topic(node, actual.get(&*node.path)));
+    Some(path::pending_deletion(name)).filter(|path| actual.contains_key(path) && !expected.is_empty() && !is_another())
 }
 
 fn is_topic_config(path: &str) -> bool {

@@ -35,6 +35,10 @@ pub const IPS: &str = "/config/ips";
 pub const PENDING_DELETIONS: &str = "/admin/delete_topics";
 /// A reassignment that an old tool has requested. Kafka deletes it when all of it is done.
 pub const REASSIGNMENTS: &str = "/admin/reassign_partitions";
+/// An election of preferred leaders that an old tool has requested.
+pub const PREFERRED_ELECTION: &str = "/admin/preferred_replica_election";
+/// The parent of the brokers' reports of failed log directories.
+pub const LOG_DIR_EVENTS: &str = "/log_dir_event_notification";
 /// The last block of producer ids.
 pub const PRODUCER_IDS: &str = "/latest_producer_id_block";
 /// The parent of the delegation tokens.
@@ -87,7 +91,7 @@ pub const ROOTS: [&str; 17] = [
     EXTENDED_ACLS,
     EXTENDED_ACL_CHANGES,
     PRODUCER_IDS,
-    "/log_dir_event_notification",
+    LOG_DIR_EVENTS,
     MIGRATION,
 ];
 
@@ -202,7 +206,7 @@ pub fn containers() -> impl Iterator<Item = String> {
     .chain(directories(PatternType::Literal))
     .chain(fixed(&[ACL_CHANGES, "/kafka-acl-extended", PREFIXED_ACLS]))
     .chain(directories(PatternType::Prefixed))
-    .chain(fixed(&[EXTENDED_ACL_CHANGES, PRODUCER_IDS, "/log_dir_event_notification"]))
+    .chain(fixed(&[EXTENDED_ACL_CHANGES, PRODUCER_IDS, LOG_DIR_EVENTS]))
 }
 
 /// The resource types in the order of their directories' names.

@@ -1,17 +1,18 @@
-//! Topics that are marked for deletion although `delete.topic.enable` forbids it, on the in-memory ZooKeeper: Kafka's
-//! controller removes the mark and keeps the topic.
+//! Requests that old tools leave in ZooKeeper, on the in-memory one.
 
 use std::sync::Arc;
 
 use metadata_core::brokers::{AssignedReplicas as _, AssignedTopics as _};
 use metadata_core::id::{NodeId, PartitionId};
-use store_zk::{ZkStore, ZkStoreOptions};
+use metadata_core::projection::Projection as _;
+use store_zk::client::ZkOp;
+use store_zk::{ToolRequest, ZkStore, ZkStoreOptions};
 
 use crate::fake_ahead::{copied, create, used};
 use crate::story::options;
 
 #[tokio::test]
-async fn where_deletions_are_forbidden_the_topic_stays_and_the_mark_goes() {
+async fn where_deletions_are_forbidden_a_marked_topic_stays() {
     for delete_topics in [true, false] {
         let (zookeeper, _) = used().await;
         let marked = r#"{"version":3,"topic_id":"BQIDBAUGBwieN3m5f0p8FQ","partitions":{"0":[7]}}"#;
@@ -35,8 +36,39 @@ async fn where_deletions_are_forbidden_the_topic_stays_and_the_mark_goes() {
             tree.contains_key("/brokers/topics/marked"),
         );
         assert_eq!(found, (!delete_topics, !delete_topics, !delete_topics));
-        assert!(!tree.contains_key(mark), "delete_topics {delete_topics}");
+        assert_eq!(tree.contains_key(mark), !delete_topics, "a request goes only when it is carried out");
         let told = store.last_import().expect("an import").warnings.iter().any(|warning| warning.path == mark);
         assert!(told, "delete_topics {delete_topics}");
     }
+}
+
+#[tokio::test]
+async fn requests_that_come_after_the_copy_are_reported_and_outlast_a_sync() {
+    let (zookeeper, _) = used().await;
+    let topic = r#"{"version":3,"topic_id":"BQIDBAUGBwieN3m5f0p8FQ","partitions":{"0":[7]}}"#;
+    zookeeper
+        .foreign(vec![
+            create("/brokers/topics/kept", topic),
+            create("/brokers/topics/grown", &topic.replace("FQ", "FA")),
+        ])
+        .expect("two topics");
+    let store = ZkStore::new(Arc::new(zookeeper.connector()), options());
+    let (image, mut writer) = copied(&store).await;
+    writer.full_sync(&image).await.expect("the first sync");
+    assert_eq!(store.admin_requests().await.expect("the requests"), []);
+    assert_eq!(store.added_partitions(|| image.clone()).await.expect("the topics"), []);
+
+    let requests =
+        [ToolRequest::DeleteTopic("kept".into()), ToolRequest::ReassignPartitions, ToolRequest::ElectPreferredLeaders];
+    zookeeper.foreign(requests.iter().map(|request| create(&request.path(), "")).collect()).expect("the requests");
+    let without_id = r#"{"version":1,"partitions":{"0":[7],"1":[7]}}"#;
+    zookeeper.foreign(vec![ZkOp::set_data("/brokers/topics/grown", without_id, None)]).expect("another partition");
+    let added = ToolRequest::AddPartitions { topic: "grown".into(), partitions: 2 };
+    assert_eq!(store.added_partitions(|| image.clone()).await.expect("the topics"), [added]);
+
+    writer.full_sync(&image).await.expect("another sync");
+    assert_eq!(store.admin_requests().await.expect("the requests"), requests);
+    let comparison = store.compare(&image, 10).await.expect("a comparison");
+    assert_eq!(comparison.ignored_requests, requests.map(|request| request.path()));
+    assert_eq!(comparison.differences, []);
 }

@@ -211,10 +211,10 @@ fn a_topic_that_is_not_in_the_image_goes_and_its_pending_deletion_last() {
 }
 
 #[test]
-fn a_pending_deletion_of_a_topic_that_lives_is_dropped() {
+fn a_request_to_delete_a_topic_that_lives_is_neither_carried_out_nor_dropped() {
     let image = one_topic(1);
     let plan = sync(&image, &tree(&image, &[("/admin/delete_topics/t", Some(""))]), &t());
-    assert_eq!(short(&plan), ["delete /admin/delete_topics/t"]);
+    assert_eq!(short(&plan), [] as [&str; 0]);
 }
 
 #[test]

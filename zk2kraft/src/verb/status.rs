@@ -133,6 +133,7 @@ async fn on_disk(data_dir: &Path) -> Result<Told, Failure> {
         unrepresentable_count: 0,
         held_back: Vec::new(),
         held_back_count: 0,
+        ignored_requests: Vec::new(),
         foreign_writes: 0,
         hold_given_up: false,
         copy: None,

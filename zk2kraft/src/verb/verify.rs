@@ -179,6 +179,7 @@ mod tests {
             total,
             families: [("topics".to_owned(), total)].into(),
             differences: vec![DifferenceReport { path: "/a".into(), expected: None, found: Some("x".into()) }],
+            ignored_requests: Vec::new(),
             unknown: Vec::new(),
             unrepresentable: Vec::new(),
         }

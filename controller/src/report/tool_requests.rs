@@ -1,0 +1,114 @@
+//! Reports the requests that old tools write into ZooKeeper while our controllers govern it, and that are not carried out
+//! ([`ToolRequest`]).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use metadata_core::log::MetadataLog as _;
+use migration::{State, Status};
+use serde::{Deserialize, Serialize};
+use store_kraft::{Attended, KraftLog};
+use store_zk::{ToolRequest, ZkStore};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+/// How often `/admin` is read.
+const ADMIN_READ_EVERY: Duration = Duration::from_secs(2);
+
+/// The znodes of all topics are read at most this often, and take at most a hundredth of the time.
+const TOPICS_READ_EVERY_MIN: Duration = Duration::from_secs(10);
+const TOPICS_PAUSE_TIMES: u32 = 100;
+
+/// A request of an old tool that was not carried out.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IgnoredRequestReport {
+    /// The znode's path.
+    pub path: String,
+    /// What the tool has asked for.
+    pub reason: String,
+    /// What the operator can do about it.
+    pub next: String,
+}
+
+impl From<&ToolRequest> for IgnoredRequestReport {
+    fn from(request: &ToolRequest) -> Self {
+        let (wish, command) = match request {
+            ToolRequest::DeleteTopic(topic) => {
+                (format!("to delete topic {topic}"), format!("kafka-topics.sh --delete --topic {topic}"))
+            }
+            ToolRequest::ReassignPartitions => (
+                "to move replicas; only moves that had begun before the takeover are finished".to_owned(),
+                "kafka-reassign-partitions.sh".to_owned(),
+            ),
+            ToolRequest::ElectPreferredLeaders => (
+                "to elect preferred leaders".to_owned(),
+                "kafka-leader-election.sh --election-type preferred".to_owned(),
+            ),
+            ToolRequest::AddPartitions { topic, partitions } => (
+                format!("for {partitions} partitions of topic {topic}"),
+                format!("kafka-topics.sh --alter --topic {topic} --partitions {partitions}"),
+            ),
+        };
+        let removal = match request {
+            ToolRequest::AddPartitions { .. } => "otherwise restore the znode with `zk2kraft verify --mend`",
+            _ => "in either case delete the znode, or a broker would carry it out after a rollback",
+        };
+        Self {
+            path: request.path(),
+            reason: format!("a tool that writes to ZooKeeper has asked {wish}"),
+            next: format!("if that is wanted, use `{command}` with --bootstrap-server; {removal}"),
+        }
+    }
+}
+
+/// The requests that are in ZooKeeper. They are looked for until this is dropped.
+pub(crate) struct ToolRequests {
+    found: watch::Receiver<BTreeSet<ToolRequest>>,
+    _looking: Attended,
+}
+
+impl ToolRequests {
+    /// Begins to look. Nothing else may use `store`, because the session of a claim must carry no other requests.
+    pub(crate) fn watch(store: ZkStore, log: &Arc<KraftLog>, status: watch::Receiver<Status>) -> Self {
+        let (sender, found) = watch::channel(BTreeSet::new());
+        let looking = look_during_dual_write(store, Arc::clone(log), status, sender);
+        Self { found, _looking: log.attend("looking for requests of old tools", looking) }
+    }
+
+    /// The requests as of the last look; none unless this controller dual-writes.
+    pub(crate) fn reports(&self) -> Vec<IgnoredRequestReport> {
+        self.found.borrow().iter().map(Into::into).collect()
+    }
+}
+
+async fn look_during_dual_write(
+    store: ZkStore,
+    log: Arc<KraftLog>,
+    status: watch::Receiver<Status>,
+    found: watch::Sender<BTreeSet<ToolRequest>>,
+) {
+    let (mut in_admin, mut in_topics) = (Vec::new(), Vec::new());
+    let mut topics_due = Instant::now() + TOPICS_READ_EVERY_MIN;
+    loop {
+        sleep(ADMIN_READ_EVERY).await;
+        if status.borrow().state != State::DualWrite {
+            found.send_replace(BTreeSet::new());
+            // A leader that has only just claimed ZooKeeper has more urgent work.
+            topics_due = Instant::now() + TOPICS_READ_EVERY_MIN;
+            continue;
+        }
+        // After a failure the last result stands: `status` shows by itself that ZooKeeper does not answer.
+        in_admin = store.admin_requests().await.unwrap_or(in_admin);
+        let began = Instant::now();
+        if began >= topics_due {
+            in_topics = store.added_partitions(|| log.image()).await.unwrap_or(in_topics);
+            topics_due = Instant::now() + TOPICS_READ_EVERY_MIN.max(began.elapsed() * TOPICS_PAUSE_TIMES);
+        }
+        let now: BTreeSet<_> = in_admin.iter().chain(&in_topics).cloned().collect();
+        let before = found.send_replace(now.clone());
+        for IgnoredRequestReport { path, reason, next } in now.difference(&before).map(Into::into) {
+            tracing::warn!(path, reason, next, "a request in ZooKeeper is ignored");
+        }
+    }
+}

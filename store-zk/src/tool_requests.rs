@@ -1,0 +1,83 @@
+//! Requests that tools write into ZooKeeper for its controller, for example Kafka's scripts with `--zookeeper` (removed in
+//! 3.0), CMAK, or Cruise Control before it used the admin client.
+//!
+//! They are not carried out, because ZooKeeper only follows the log, and these tools stop working for good with the
+//! migration. They stay in ZooKeeper and are reported, so that the operator learns which tool has to be replaced.
+
+use metadata_core::brokers::{AssignedTopic, AssignedTopics as _};
+use metadata_core::error::Result;
+use metadata_core::image::MetadataImage;
+
+use crate::ZkStore;
+use crate::read::BulkReader;
+use crate::znode::path;
+
+/// What a tool has asked the controller in ZooKeeper to do.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ToolRequest {
+    /// Delete the topic with this name (Kafka's event `TopicDeletion`).
+    DeleteTopic(String),
+    /// Move replicas (`ZkPartitionReassignment`).
+    ReassignPartitions,
+    /// Elect preferred leaders (`ReplicaLeaderElection`).
+    ElectPreferredLeaders,
+    /// Create the partitions that were added to a topic's znode (`PartitionModifications`).
+    AddPartitions {
+        /// The topic's name.
+        topic: String,
+        /// How many partitions its znode lists now.
+        partitions: usize,
+    },
+}
+
+impl ToolRequest {
+    /// The znode that holds the request.
+    pub fn path(&self) -> String {
+        match self {
+            Self::DeleteTopic(topic) => path::pending_deletion(topic),
+            Self::ReassignPartitions => path::REASSIGNMENTS.to_owned(),
+            Self::ElectPreferredLeaders => path::PREFERRED_ELECTION.to_owned(),
+            Self::AddPartitions { topic, .. } => path::topic(topic),
+        }
+    }
+}
+
+impl ZkStore {
+    /// The requests below `/admin`. This costs two round trips.
+    ///
+    /// # Errors
+    /// `Unavailable`, `Unauthorized`.
+    pub async fn admin_requests(&self) -> Result<Vec<ToolRequest>> {
+        admin_requests(&self.reader().await?).await
+    }
+
+    /// The topics whose znodes list more partitions than the log has. This reads the znode of every topic.
+    /// `newest_image` is called afterwards, so that partitions that the log has added in the meantime don't count.
+    ///
+    /// # Errors
+    /// `Invalid` names a topic that can't be parsed; `Unavailable`, `Unauthorized`.
+    pub async fn added_partitions(&self, newest_image: impl FnOnce() -> MetadataImage) -> Result<Vec<ToolRequest>> {
+        let topics = self.assigned_topics().await?;
+        Ok(added_partitions(topics, &newest_image()))
+    }
+}
+
+pub(crate) async fn admin_requests(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
+    let deletions = reader.children(path::PENDING_DELETIONS).await?.into_iter().map(ToolRequest::DeleteTopic);
+    let single = [ToolRequest::ReassignPartitions, ToolRequest::ElectPreferredLeaders];
+    let znodes = reader.nodes(single.iter().map(ToolRequest::path).collect()).await?;
+    Ok(deletions
+        .chain(single.into_iter().zip(znodes).filter_map(|(request, znode)| znode.and(Some(request))))
+        .collect())
+}
+
+fn added_partitions(topics: Vec<AssignedTopic>, image: &MetadataImage) -> Vec<ToolRequest> {
+    let has_grown = |topic: &AssignedTopic| {
+        // Old tools drop the id. Another id is that of a deleted topic, which ZooKeeper is about to lose.
+        let id = image.topics().id(&topic.name).filter(|id| topic.id.is_none_or(|written| written == *id));
+        let last = topic.replicas.keys().next_back();
+        id.zip(last).is_some_and(|(id, last)| image.topics().partition(id, *last).is_none())
+    };
+    let grown = topics.into_iter().filter(has_grown);
+    grown.map(|topic| ToolRequest::AddPartitions { partitions: topic.replicas.len(), topic: topic.name }).collect()
+}
