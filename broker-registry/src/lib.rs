@@ -28,7 +28,8 @@ pub use departure::Departure;
 pub use facts::{BrokerFacts, BrokerMode, Known, RegisteredAs};
 pub use incarnation::{watched_czxid, watched_incarnation};
 pub use plan::{
-    ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, Registrations, records, registrations,
+    ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, Registrations, has_run_ended, records,
+    registrations,
 };
 pub use presence::{Presence, PresenceChange};
 pub use readiness::{Assessment, BrokerStanding, Readiness, Service, assess};

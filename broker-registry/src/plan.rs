@@ -17,6 +17,9 @@ use crate::view::ClusterView;
 
 mod by_itself;
 mod by_the_watch;
+mod restart;
+
+pub use self::restart::has_run_ended;
 
 /// The epoch that a registration gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -141,12 +144,14 @@ pub struct Registrations {
 /// Nothing is written before the log has a metadata version, and nothing because of `/brokers/ids` unless a migration
 /// is under way. A registration that a broker asked for is never replaced because of its znode. While `/brokers/ids`
 /// can't be read, no broker counts as new or as gone. An entry that can't be parsed changes nothing. Leaders are not
-/// moved here.
+/// moved here, but a new run of a broker is only registered once the previous one is fenced and has lost its partitions
+/// ([`RegistrySettings::elects_leaders`](crate::RegistrySettings::elects_leaders)).
 ///
 /// A broker that has gone back from KRaft mode is registered by its znode again once its own registration is fenced, if
 /// that is how brokers are registered ([`RegisterBy::Presence`]).
 ///
-/// Applied to its own result it plans nothing more, except for a broker that is both registered and already caught up.
+/// Applied to its own result it plans nothing more, except for a broker that is both registered and already caught up,
+/// and for one whose previous run it has just fenced.
 pub fn registrations(view: &ClusterView<'_>) -> Registrations {
     let mut planned = Registrations::default();
     if view.image.features().metadata_version().is_none() {
@@ -163,7 +168,8 @@ pub fn registrations(view: &ClusterView<'_>) -> Registrations {
             by_the_watch::plan(id, view, &mut planned);
         }
     }
-    planned
+    let changes = planned.changes.into_iter().filter_map(|change| restart::retire_previous_run(change, view));
+    Registrations { changes: changes.collect(), ..planned }
 }
 
 /// Whether a broker was in KRaft mode and now runs without migration settings, so that it never sends a request.

@@ -56,6 +56,11 @@ pub struct RegistrySettings {
     pub controllers: BTreeSet<NodeId>,
     /// Which brokers in ZooKeeper mode are registered in the log.
     pub register_by: RegisterBy,
+    /// Whether this controller elects leaders. Then a new run of a broker is not registered before the previous one has
+    /// lost its partitions ([`has_run_ended`](crate::has_run_ended)), because it may have lost messages.
+    pub elects_leaders: bool,
+    /// Whether our quorum has taken the controller role in ZooKeeper, so that no broker reacts to restarts any more.
+    pub holds_role: bool,
     /// What brokers don't show themselves.
     pub operator: OperatorsSettings,
 }
@@ -70,6 +75,8 @@ impl RegistrySettings {
             inter_broker_listener: None,
             controllers: [controller].into(),
             register_by: RegisterBy::Presence,
+            elects_leaders: true,
+            holds_role: false,
             operator: OperatorsSettings::default(),
         }
     }

@@ -107,7 +107,7 @@ async fn a_session_that_ended_in_an_earlier_leadership_says_nothing_now() {
     handle.broker_session_ended(BROKER);
     let log = cluster.log.clone();
     reach(&handle, move |_| log.image().cluster().broker(BROKER).is_some_and(|it| it.fenced)).await;
-    assert!(handle.has_broker_session_ended(BROKER));
+    assert!(handle.ended_broker_runs(&cluster.log.image()).contains(&BROKER));
     another_leads(&cluster, &handle, |now, _| {
         let unfences = -1;
         BrokerRegistrationChangeRecord {
@@ -124,7 +124,7 @@ async fn a_session_that_ended_in_an_earlier_leadership_says_nothing_now() {
     cluster.in_step(&handle).await;
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert!(
-        !registered(&cluster).fenced && !handle.has_broker_session_ended(BROKER),
+        !registered(&cluster).fenced && !handle.ended_broker_runs(&cluster.log.image()).contains(&BROKER),
         "there was no report of it since it leads again"
     );
     end(handle, task).await;

@@ -43,7 +43,8 @@ pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut Registratio
             Some((register(wanted, own), ChangeReason::Restarted))
         }
         Some(it) if !says_the_same(it, &wanted) => {
-            let wanted = BrokerRegistration { fenced: it.fenced, ..wanted };
+            let wanted =
+                BrokerRegistration { fenced: it.fenced, in_controlled_shutdown: it.in_controlled_shutdown, ..wanted };
             Some((register(wanted, RegistrationEpoch::Known(it.epoch)), ChangeReason::Changed))
         }
         Some(it) if it.fenced => Some((RegistrationChange::Unfence(it.epoch), ChangeReason::Returned)),

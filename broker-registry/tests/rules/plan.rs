@@ -6,8 +6,8 @@ use metadata_core::id::*;
 use metadata_core::image::{Endpoint, FeatureRange};
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use metadata_core::record::{
-    MetadataRecord, PartitionChangeRecord, PartitionRecord, TopicRecord, UnregisterBrokerRecord, VersionedRecord,
-    ZkMigrationState,
+    BrokerRegistrationChangeRecord, MetadataRecord, PartitionChangeRecord, PartitionRecord, TopicRecord,
+    UnregisterBrokerRecord, VersionedRecord, ZkMigrationState,
 };
 use metadata_core::uuid::Uuid;
 
@@ -238,7 +238,7 @@ fn a_listener_that_nobody_can_reach_is_named() {
 #[test]
 fn a_broker_that_asks_is_its_own_source() {
     let mut world = World::new();
-    world.come(1, 5);
+    world.come(1, 500);
     world.settle();
     let watched = world.epoch(1);
     world.ask(zk_request(1, 1)).unwrap();
@@ -349,6 +349,7 @@ fn a_broker_that_shuts_down_hands_over_and_goes_once_the_others_know() {
     world.settle();
     assert_eq!(world.stands(1), (true, true));
     assert_eq!(world.beat(1, wants), Ok(Some(Departure::MayGo)), "its answer was lost");
+    elect(&mut world, 2, &[2]);
     // The next process need not wait for the session to end.
     assert_eq!(world.ask(kraft_request(1, 2)), Ok(()));
     world.settle();
@@ -593,4 +594,86 @@ fn a_broker_without_migration_settings_is_known_by_its_own_epoch_there_and_back(
     world.settle();
     assert_eq!((world.epoch(1), world.registered(1)), (BrokerEpoch(0x1_0000_0100), Some((false, true))));
     assert!(world.kept_out(1).is_empty());
+}
+
+/// Brokers 1 and 2 without migration settings, and a partition with both in sync that broker 1 leads.
+fn taken_over() -> World {
+    let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
+    world.come(1, 5);
+    world.come(2, 6);
+    world.settle();
+    let topic = TopicRecord { name: "orders".into(), topic_id: TOPIC, ..Default::default() };
+    let both = vec![NodeId(1), NodeId(2)];
+    let partition =
+        PartitionRecord { topic_id: TOPIC, replicas: both.clone(), isr: both, leader: NodeId(1), ..Default::default() };
+    world.append(&[VersionedRecord::new(topic, 0), VersionedRecord::new(partition, 0)]);
+    world
+}
+
+fn elect(world: &mut World, leader: i32, isr: &[i32]) {
+    let isr = Some(isr.iter().copied().map(NodeId).collect());
+    let change = PartitionChangeRecord { topic_id: TOPIC, leader: NodeId(leader), isr, ..Default::default() };
+    world.append(&[VersionedRecord::new(change, 0)]);
+}
+
+#[test]
+fn a_restart_that_no_controller_saw_takes_the_previous_run_out_of_its_partitions_first() {
+    type Restart = fn(&mut World);
+    let restarts: [(&str, Restart); 3] = [
+        ("in ZooKeeper mode", |world| world.come(1, 9)),
+        ("with migration settings", |world| {
+            world.come(1, 9);
+            world.ask(zk_request(1, 1)).unwrap();
+        }),
+        ("in KRaft mode while ZooKeeper can't be read", |world| {
+            world.watched = None;
+            world.ask(kraft_request(1, 1)).unwrap();
+        }),
+    ];
+    for (how, restart) in restarts {
+        for (leader, isr, is_registered) in
+            [(1, &[1, 2][..], false), (2, &[1, 2], false), (2, &[2], true), (-1, &[1], true)]
+        {
+            let mut world = taken_over();
+            assert!(!has_run_ended(NodeId(1), &world.view()));
+            restart(&mut world);
+            world.settle();
+            assert_eq!((world.registered(1), world.epoch(1)), (FENCED, BrokerEpoch(5)), "{how}");
+            assert_eq!([1, 2].map(|id| has_run_ended(NodeId(id), &world.view())), [true, false], "{how}");
+            elect(&mut world, leader, isr);
+            world.settle();
+            assert_eq!(world.epoch(1) != BrokerEpoch(5), is_registered, "{how}: leader {leader}, ISR {isr:?}");
+            assert_eq!(has_run_ended(NodeId(1), &world.view()), !is_registered, "{how}");
+        }
+    }
+}
+
+#[test]
+fn a_restart_during_the_copy_is_remembered_until_the_partitions_are_in_the_log() {
+    for (holds_role, expected) in [(false, (UNFENCED, BrokerEpoch(9))), (true, (FENCED, BrokerEpoch(5)))] {
+        let mut world = World::new();
+        world.come(1, 5);
+        world.settle();
+        world.settings.holds_role = holds_role;
+        world.come(1, 9);
+        world.settle();
+        assert_eq!((world.registered(1), world.epoch(1)), expected);
+    }
+}
+
+#[test]
+fn a_broker_that_changes_its_listeners_while_it_shuts_down_gets_no_partitions_back() {
+    let mut world = taken_over();
+    let shuts_down = BrokerRegistrationChangeRecord {
+        broker_id: NodeId(1),
+        broker_epoch: BrokerEpoch(5),
+        in_controlled_shutdown: 1,
+        ..Default::default()
+    };
+    world.append(&[VersionedRecord::new(shuts_down, 1)]);
+    let mut moved = znode(1, 5);
+    moved.endpoints.get_mut("PLAINTEXT").unwrap().port = 9093;
+    world.watch(1, moved);
+    assert_eq!(world.settle_once().changes.len(), 1);
+    assert_eq!(world.stands(1), (false, true));
 }

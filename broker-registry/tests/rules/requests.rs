@@ -271,7 +271,7 @@ fn several_directories_are_taken_from_3_7_iv2_on() {
 fn a_heartbeat_of_another_registration_is_stale() {
     let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
     assert_eq!(world.beat(1, heartbeat(BrokerEpoch(0))), Err(ResponseError::StaleBrokerEpoch), "not registered");
-    world.come(1, 5);
+    world.come(1, 500);
     world.settle();
     let watched = world.epoch(1);
     assert_eq!(world.beat(1, heartbeat(watched)), Err(ResponseError::StaleBrokerEpoch), "registered by the watch");

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_registry::watched_czxid;
+use imbl::ordmap::DiffItem;
 use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::image::{ConfigResource, MetadataImage, PartitionRegistration, TopicPartition};
 use metadata_core::record::{MetadataRecord, PartitionChangeRecord, ZkMigrationState};
@@ -17,18 +18,19 @@ use super::partition::{Election, Fitness, PartitionChange, new_directory};
 const UNCLEAN: &str = "unclean.leader.election.enable";
 
 /// The brokers that are alive in ZooKeeper mode: those in `/brokers/ids`, or all that are registered in that mode while
-/// this can't be read (`there` is `None`). A broker that fell silent here counts as dead, because ZooKeeper's sessions
-/// may last longer than ours, and while ZooKeeper can't be read, its last answer proves nothing.
+/// this can't be read (`there` is `None`). A broker whose registered run `has_ended` counts as dead even so, because the
+/// znode may be that of its next run, ZooKeeper's sessions may last longer than ours, and while ZooKeeper can't be read,
+/// its last answer proves nothing.
 pub fn alive_in_zookeeper(
     image: &MetadataImage,
     there: Option<impl Iterator<Item = NodeId>>,
-    fell_silent: impl Fn(NodeId) -> bool,
+    has_ended: impl Fn(NodeId) -> bool,
 ) -> BTreeSet<NodeId> {
     let mut alive: BTreeSet<NodeId> = match there {
         Some(there) => there.collect(),
         None => image.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker).map(|(id, _)| id).collect(),
     };
-    alive.retain(|id| !fell_silent(*id));
+    alive.retain(|id| !has_ended(*id));
     alive
 }
 
@@ -121,14 +123,14 @@ impl Staying {
         before.0.iter().all(|(id, directories)| self.0.get(id) == Some(directories))
     }
 
-    /// Whether the leader and the whole ISR may stay.
+    /// Whether the leader and the whole ISR may stay, and no reassignment could be waiting for its end.
     fn have(&self, now: &PartitionRegistration) -> bool {
         let stays = |id: &NodeId| {
             let Some(told) = self.0.get(id) else { return false };
             let place = now.replicas.iter().position(|replica| replica == id);
             place.and_then(|place| now.directories.get(place)).is_none_or(|directory| is_online(*directory, told))
         };
-        now.leader.as_ref().is_some_and(stays) && now.isr.iter().all(stays)
+        now.leader.as_ref().is_some_and(stays) && now.isr.iter().all(stays) && !now.is_being_reassigned()
     }
 }
 
@@ -164,6 +166,18 @@ pub fn raises_epoch_for_old_brokers(image: &MetadataImage) -> bool {
         || image.metadata_version_or_lowest().requires_leader_epoch_bump_on_isr_shrink()
 }
 
+/// Whether elections may be due in `after` that were not in `before`: brokers or the migration's state have changed, or a
+/// config that allows an unclean election was set (`KafkaController.processTopicUncleanLeaderElectionEnable`).
+pub fn may_need_elections(before: &MetadataImage, after: &MetadataImage) -> bool {
+    let unclean_changed = before.configs().diff(after.configs()).any(|change| match change {
+        DiffItem::Add(_, configs) | DiffItem::Remove(_, configs) => configs.0.contains_key(UNCLEAN),
+        DiffItem::Update { old: (_, old), new: (_, new) } => old.0.get(UNCLEAN) != new.0.get(UNCLEAN),
+    });
+    unclean_changed
+        || !before.cluster().brokers().eq(after.cluster().brokers())
+        || before.zk_migration_state() != after.zk_migration_state()
+}
+
 /// The changes that are due, in the order of the partitions, at most `max` of them. `unclean` is as in
 /// [`allows_unclean`].
 pub fn elections(fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
@@ -176,7 +190,7 @@ pub fn elections(fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec
 pub struct Elections {
     seen: Option<MetadataImage>,
     staying: Staying,
-    /// The partitions of `seen` that have no leader, or a replica in the ISR that may not stay.
+    /// The partitions of `seen` that have no leader, have a replica in the ISR that may not stay, or are being reassigned.
     unsettled: BTreeSet<TopicPartition>,
 }
 
@@ -212,7 +226,7 @@ pub fn election(
     let fitness = fitness.of_partition(now);
     let settled =
         now.leader.is_some_and(|leader| fitness.may_stay(leader)) && now.isr.iter().all(|id| fitness.may_stay(*id));
-    if settled {
+    if settled && !now.is_being_reassigned() {
         return None;
     }
     let mut change = PartitionChange::of(place, now, &fitness);
@@ -221,7 +235,9 @@ pub fn election(
     if change.isr.is_empty() && allows_unclean(image, place, unclean) {
         change.election = Election::Unclean;
     }
-    change.build()
+    // Usually the change of the ISR ends a reassignment. ZooKeeper's controller does that in a second step, and may have
+    // been replaced in between (`KafkaController.initializePartitionReassignments`). This can wait for a new leader.
+    change.build().filter(|record| !settled || record.leader != NodeId::NONE)
 }
 
 /// Whether the topic, or otherwise the cluster's default for brokers, allows a leader that is not in sync. If the log

@@ -26,7 +26,7 @@ use crate::convert::{broker, brokers, from_kafka, node, to_kafka};
 use crate::decide::alter_partition::{self, Outcome, alter_partitions};
 use crate::decide::assign_directories::assign_directories;
 use crate::decide::elect_leaders::{Wanted, elect_leaders};
-use crate::decide::elections::{ClusterFitness, Elections, alive_in_zookeeper};
+use crate::decide::elections::{ClusterFitness, Elections, alive_in_zookeeper, may_need_elections};
 use crate::decide::{Decided, producer_ids};
 use crate::error::KafkaError;
 use crate::write::MetadataWriter;
@@ -34,15 +34,19 @@ use crate::write::MetadataWriter;
 /// The pause after an election that was refused.
 const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 
+/// How often it is checked whether the run of a broker has ended that was fenced before, which writes no record.
+const RUNS_CHECKED_EVERY: Duration = Duration::from_millis(500);
+
 /// The brokers in `/brokers/ids`; `None` while that can't be read.
 type InZooKeeper = watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>>>;
 
 /// The brokers in the image that are alive in ZooKeeper mode.
 pub fn alive(migration: &MigrationHandle, image: &MetadataImage) -> BTreeSet<NodeId> {
+    let ended = migration.ended_broker_runs(image);
     let there = migration.brokers_in_zookeeper();
     let there = there.borrow();
     let there = there.as_ref().map(|there| there.keys().copied());
-    alive_in_zookeeper(image, there, |id| migration.has_broker_session_ended(id))
+    alive_in_zookeeper(image, there, |id| ended.contains(&id))
 }
 
 /// When a replica that is not in sync may lead, in addition to the settings of topics and the cluster's defaults for
@@ -130,7 +134,7 @@ impl Partitions {
         }
     }
 
-    /// Elects leaders whenever brokers change, and also periodically, because configs may allow more than before, while
+    /// Elects leaders whenever brokers change, or configs that may allow an unclean election, and also periodically, while
     /// this controller leads. Runs until the log has stopped.
     pub(super) async fn watch(&self) {
         let mut there = self.migration.brokers_in_zookeeper();
@@ -139,6 +143,7 @@ impl Partitions {
             let image = self.log.image();
             // Changes from here on count as new.
             there.mark_unchanged();
+            let ended = self.migration.ended_broker_runs(&image);
             let look_again = match now.active {
                 true => self.elect(now.epoch, &elections).await,
                 false => {
@@ -149,7 +154,7 @@ impl Partitions {
             };
             // More changes may be due than one append can hold.
             let Some(look_again) = look_again else { continue };
-            if self.news(now, &image, &mut there, look_again).await.is_err() {
+            if self.news(now, &image, &ended, &mut there, look_again).await.is_err() {
                 return;
             }
         }
@@ -209,11 +214,13 @@ impl Partitions {
         }
     }
 
-    /// Waits until the brokers may differ from `image`, the leader has changed, or the next periodic check is due.
+    /// Waits until an election may be due that was not due with `image` and the `ended` runs of brokers, the leader has
+    /// changed, or the next periodic check is due.
     async fn news(
         &self,
         now: LeaderAndEpoch,
         image: &MetadataImage,
+        ended: &BTreeSet<NodeId>,
         there: &mut InZooKeeper,
         look_again: Duration,
     ) -> metadata_core::error::Result<()> {
@@ -223,6 +230,7 @@ impl Partitions {
         loop {
             tokio::select! {
                 () = &mut anyway => return Ok(()),
+                () = tokio::time::sleep(RUNS_CHECKED_EVERY), if now.active => {}
                 committed = self.log.committed(end) => end = committed?,
                 other = self.log.leadership(Some(now)) => return other.map(drop),
                 changed = there.changed() => match changed {
@@ -232,8 +240,7 @@ impl Partitions {
                 },
             }
             let then = self.log.image();
-            let same_brokers = then.cluster().brokers().eq(image.cluster().brokers());
-            if !same_brokers || then.zk_migration_state() != image.zk_migration_state() {
+            if may_need_elections(image, &then) || self.migration.ended_broker_runs(&then) != *ended {
                 return Ok(());
             }
         }

@@ -1,6 +1,6 @@
 //! Registration, heartbeats and shutdown of brokers.
 
-use broker_service::serve::{AdminOptions, UncleanElections};
+use broker_service::serve::AdminOptions;
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -393,9 +393,7 @@ async fn preferred_leaders_lead_again_by_themselves() {
 /// Brokers no longer come and go, but a config now allows what was not allowed when the last one stopped.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partition_without_a_leader_is_looked_at_again_when_its_config_allows_more() {
-    let look_every = std::time::Duration::from_millis(100);
-    let unclean_elections = UncleanElections { look_every, ..UncleanElections::default() };
-    let served = Served::start_with(AdminOptions { unclean_elections, ..AdminOptions::default() }).await;
+    let served = Served::start().await;
     let mut client = served.client().await;
     joined(&served, &mut client, 1).await;
     let topic = TopicRecord { name: "orders".into(), topic_id: TOPIC, ..Default::default() };

@@ -81,6 +81,12 @@ impl PartitionRegistration {
         !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()
     }
 
+    /// The brokers whose replica is in a log directory that has failed ([`DirectoryId::LOST`]).
+    pub fn lost_replicas(&self) -> impl Iterator<Item = NodeId> {
+        let placed = self.replicas.iter().zip(&self.directories);
+        placed.filter(|(_, directory)| **directory == DirectoryId::LOST).map(|(id, _)| *id)
+    }
+
     /// The registration in a [`PartitionRecord`].
     ///
     /// # Errors

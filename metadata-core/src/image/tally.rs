@@ -12,10 +12,13 @@ use crate::id::{NodeId, TopicId};
 pub struct PartitionTally {
     replicas: Counts<NodeId>,
     leaders: Counts<NodeId>,
+    /// Members of the ISR of partitions that have a leader.
+    in_sync: Counts<NodeId>,
     /// Partitions by their number of replicas, and by topic.
     sizes: Counts<(usize, TopicId)>,
     unsettled: OrdSet<TopicPartition>,
     not_preferred: usize,
+    lost: OrdMap<NodeId, OrdSet<TopicPartition>>,
 }
 
 impl PartitionTally {
@@ -27,6 +30,11 @@ impl PartitionTally {
     /// How many partitions a broker leads.
     pub fn led_by(&self, broker: NodeId) -> usize {
         self.leaders.0.get(&broker).copied().unwrap_or_default()
+    }
+
+    /// In how many partitions that have a leader a broker is in sync. A partition without one keeps its last ISR.
+    pub fn in_sync_on(&self, broker: NodeId) -> usize {
+        self.in_sync.0.get(&broker).copied().unwrap_or_default()
     }
 
     /// The topics that have a partition with at most this many replicas. A topic may come several times.
@@ -49,6 +57,11 @@ impl PartitionTally {
         self.not_preferred
     }
 
+    /// The partitions whose replica on this broker is in a log directory that has failed (`DirectoryId::LOST`).
+    pub fn lost_replicas(&self, broker: NodeId) -> impl Iterator<Item = TopicPartition> {
+        self.lost.get(&broker).into_iter().flatten().copied()
+    }
+
     /// Follows the change of a partition; `None` stands for one that does not exist.
     pub(super) fn follow(
         &mut self,
@@ -57,10 +70,9 @@ impl PartitionTally {
         is: Option<&PartitionRegistration>,
     ) {
         let [replicas_were, replicas] = [was, is].map(|it| it.map_or(&[][..], |it| &it.replicas));
-        if replicas_were != replicas {
-            replicas_were.iter().for_each(|id| self.replicas.replace(Some(*id), None));
-            replicas.iter().for_each(|id| self.replicas.replace(None, Some(*id)));
-        }
+        self.replicas.replace_all(replicas_were, replicas);
+        let [isr_was, isr] = [was, is].map(|it| it.filter(|it| it.leader.is_some()).map_or(&[][..], |it| &it.isr));
+        self.in_sync.replace_all(isr_was, isr);
         self.leaders.replace(was.and_then(|it| it.leader), is.and_then(|it| it.leader));
         let size = |it: &PartitionRegistration| (it.replicas.len(), key.topic_id);
         self.sizes.replace(was.map(size), is.map(size));
@@ -68,6 +80,17 @@ impl PartitionTally {
             (false, true) => drop(self.unsettled.insert(key)),
             (true, false) => drop(self.unsettled.remove(&key)),
             _ => {}
+        }
+        for broker in was.into_iter().flat_map(PartitionRegistration::lost_replicas) {
+            if let Some(lost) = self.lost.get_mut(&broker) {
+                lost.remove(&key);
+                if lost.is_empty() {
+                    self.lost.remove(&broker);
+                }
+            }
+        }
+        for broker in is.into_iter().flat_map(PartitionRegistration::lost_replicas) {
+            self.lost.entry(broker).or_default().insert(key);
         }
         let not_preferred = |it: &PartitionRegistration| it.leader != it.replicas.first().copied();
         self.not_preferred += usize::from(is.is_some_and(not_preferred));
@@ -90,6 +113,13 @@ impl<K: Ord> Default for Counts<K> {
 }
 
 impl<K: Ord + Copy> Counts<K> {
+    fn replace_all(&mut self, old: &[K], new: &[K]) {
+        if old != new {
+            old.iter().for_each(|key| self.replace(Some(*key), None));
+            new.iter().for_each(|key| self.replace(None, Some(*key)));
+        }
+    }
+
     fn replace(&mut self, old: Option<K>, new: Option<K>) {
         if old == new {
             return;
@@ -118,15 +148,19 @@ mod tests {
 
     use super::super::TopicsImage;
     use super::*;
-    use crate::id::PartitionId;
+    use crate::id::{DirectoryId, PartitionId};
     use crate::record::PartitionRecord;
     use crate::uuid::Uuid;
 
     /// A topic, and one of its partitions as it is from now on; without one the topic is deleted.
     fn change() -> impl Strategy<Value = (u64, Option<PartitionRecord>)> {
         let ids = |sizes| subsequence((0..4).map(NodeId).collect::<Vec<_>>(), sizes).prop_shuffle();
-        let partition = (0..3, ids(1..=3), 0..4_usize, -1..4, ids(0..=1)).prop_map(
-            |(number, replicas, in_sync, leader, adding_replicas)| PartitionRecord {
+        let partition = (0..3, ids(1..=3), 0..4_usize, -1..4, ids(0..=1), ids(0..=2)).prop_map(
+            |(number, replicas, in_sync, leader, adding_replicas, lost)| PartitionRecord {
+                directories: replicas
+                    .iter()
+                    .map(|id| if lost.contains(id) { DirectoryId::LOST } else { DirectoryId::MIGRATING })
+                    .collect(),
                 partition_id: PartitionId(number),
                 isr: replicas.iter().copied().take(in_sync).collect(),
                 replicas,
@@ -162,6 +196,10 @@ mod tests {
             for n in 0..4_u8 {
                 let (id, size) = (NodeId(n.into()), usize::from(n));
                 prop_assert_eq!(tally.led_by(id), all().filter(|(_, it)| it.leader == Some(id)).count());
+                let in_sync = all().filter(|(_, it)| it.leader.is_some() && it.isr.contains(&id));
+                prop_assert_eq!(tally.in_sync_on(id), in_sync.count());
+                let lost = all().filter(|(_, it)| it.lost_replicas().any(|lost| lost == id));
+                prop_assert!(tally.lost_replicas(id).eq(lost.map(|(key, _)| key)));
                 let small = all().filter(|(_, it)| it.replicas.len() <= size).map(|(key, _)| key.topic_id);
                 prop_assert_eq!(tally.topics_with_replicas(size).collect::<BTreeSet<_>>(), small.collect::<BTreeSet<_>>());
             }

@@ -1,6 +1,6 @@
 //! A handle to a running migration: its status, and requests to it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker_registry::{
@@ -260,9 +260,11 @@ impl MigrationHandle {
         self.registry.present()
     }
 
-    /// Whether a broker's session with this controller has ended since the controller became leader.
-    pub fn has_broker_session_ended(&self, id: NodeId) -> bool {
-        self.registry.sessions().borrow().has_expired(id)
+    /// The brokers whose registration in `image` is of a run that is known to be over
+    /// ([`broker_registry::has_run_ended`]). A controller that serves brokers must take them out of every leadership and
+    /// ISR once they are fenced: their next run is not registered before.
+    pub fn ended_broker_runs(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
+        self.registry.ended_runs(image)
     }
 
     /// `None` if this controller does not lead.

@@ -37,7 +37,7 @@ use self::order::{Claim, Shared, Work};
 use self::registry::{Registering, Registry, registered};
 use self::telling::{Telling, told};
 use self::watched::{Voters, Watched, next_brokers, next_voters};
-use crate::driver::{Answer, Decision, Driver, Effect, Event, Order, PeerFlags, State};
+use crate::driver::{Answer, Decision, Driver, Effect, Event, MarkerFinding, Order, PeerFlags, State};
 use crate::dual_write::{Acknowledged, DualWriteProgress, FinalizeRequest, Request};
 use crate::finalization::{Finalization, FinalizeOptions, blockers, not_dual_writing};
 use crate::ports::Ports;
@@ -385,6 +385,11 @@ impl Migration {
 
     /// Keeps what the driver does not need but the status shows.
     fn note(&mut self, event: &Event) {
+        match event {
+            Event::Claimed(_) => self.shared.registry.set_holds_role(true),
+            Event::Surveyed(facts) => self.shared.registry.set_holds_role(facts.marker == MarkerFinding::Unwritten),
+            _ => {}
+        }
         match event {
             Event::Synced(report) => {
                 self.sync = Some(report.clone());

@@ -1,11 +1,11 @@
 //! The broker side of the runner: which brokers there are, their state, and the registrar that writes it into the log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use broker_registry::{
-    Assessment, BrokerSessions, ClusterView, Presence, RegisterBy, RegistrySettings, Service, assess,
+    Assessment, BrokerSessions, ClusterView, Presence, RegisterBy, RegistrySettings, Service, assess, has_run_ended,
 };
 use futures::future::BoxFuture;
 use metadata_core::brokers::BrokerPresence;
@@ -64,6 +64,8 @@ impl Registry {
                 Service::Served if options.among_brokers.is_empty() => RegisterBy::Request,
                 Service::Served | Service::None | Service::NoneByOperatorsWord => RegisterBy::Presence,
             },
+            elects_leaders: options.service == Service::Served,
+            holds_role: false,
             operator: options.operator.clone(),
         };
         Self {
@@ -145,6 +147,20 @@ impl Registry {
             settings.controllers = controllers;
             news
         });
+    }
+
+    /// Takes whether our quorum has the controller role in ZooKeeper.
+    pub(super) fn set_holds_role(&self, holds_role: bool) {
+        self.settings
+            .send_if_modified(|settings| std::mem::replace(&mut settings.holds_role, holds_role) != holds_role);
+    }
+
+    /// The brokers whose registration in `image` is of a run that is known to be over.
+    pub(super) fn ended_runs(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
+        let sessions = self.sessions();
+        let (watched, sessions, settings) = (self.present.borrow(), sessions.borrow(), self.settings.borrow());
+        let view = ClusterView { image, watched: watched.as_ref(), sessions: &sessions, settings: &settings };
+        image.cluster().brokers().map(|(id, _)| id).filter(|id| has_run_ended(*id, &view)).collect()
     }
 
     /// Takes the number of replicas of each broker.

@@ -231,3 +231,42 @@ fn what_was_seen_before_makes_no_difference_to_the_elections() {
     }
     assert!(found > 100, "{found}");
 }
+
+#[test]
+fn elections_are_looked_for_as_soon_as_an_unclean_one_is_allowed() {
+    let before = cluster(ZkMigrationState::Migration);
+    let retention = ConfigRecord {
+        resource_type: 2,
+        resource_name: "orders".into(),
+        name: "retention.ms".into(),
+        value: Some("1".into()),
+        ..ConfigRecord::default()
+    };
+    let with_configs = then(&before, &[retention.clone().into()]);
+    for (what, before, record, expected) in [
+        ("for a topic", &before, unclean(2, "orders", "true"), true),
+        ("for a topic with other configs", &with_configs, unclean(2, "orders", "true"), true),
+        ("for all brokers", &before, unclean(4, "", "true"), true),
+        ("a broker is fenced", &before, fenced(1, true), true),
+        ("another config", &before, retention.into(), false),
+    ] {
+        assert_eq!(may_need_elections(before, &then(before, &[record])), expected, "{what}");
+    }
+}
+
+#[test]
+fn a_reassignment_that_was_copied_just_before_its_end_is_finished() {
+    let moving = |number, isr: &[i32]| PartitionRecord {
+        adding_replicas: ids(&[2]),
+        removing_replicas: ids(&[1]),
+        ..partition(number, &[2, 1], isr, 1)
+    };
+    let copied = then(&cluster(ZkMigrationState::Migration), &[moving(0, &[1, 2]).into(), moving(1, &[1]).into()]);
+    let after = settled(&copied, None);
+    assert_eq!((leads(&after, 0), &*found(&after, 0).replicas), ((Some(NodeId(2)), ids(&[2])), &*ids(&[2])));
+    assert_eq!(found(&after, 1), found(&copied, 1), "its new replica is not in sync yet");
+
+    let not_heard_yet = RegisterBrokerRecord { fenced: true, is_migrating_zk_broker: true, ..broker(2) };
+    let early = then(&copied, &[not_heard_yet.into()]);
+    assert_eq!(found(&settled(&early, None), 0), found(&copied, 0), "not at the price of its leader");
+}
