@@ -5,6 +5,7 @@
 //! | --- | --- |
 //! | to learn the leaders, and what its own replicas have to do | it has accepted the full state, and answers every
 //! request since then |
+//! | to move leaders away from a failed disk | it has reported no failed log directory, and has no offline replica |
 //! | to direct clients there that create topics or move partitions | its Metadata responses name this controller |
 //! | to change ISRs | this controller has answered an AlterPartition from it |
 //! | to give ids to new producers | this controller has answered an AllocateProducerIds from it |
@@ -13,10 +14,12 @@
 //! The last three rows only concern brokers without migration settings. A broker with them uses the controllers in its
 //! `controller.quorum.voters`, and has registered in the same way.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
 use metadata_core::id::NodeId;
+use metadata_core::image::{MetadataImage, TopicPartition};
 use tokio::time::Instant;
 
 use crate::channel::Delivery;
@@ -31,6 +34,38 @@ pub struct Evidence {
     pub delivery: Option<Delivery>,
     /// What else it needs a controller for; `None` for a broker with migration settings.
     pub acts: Option<Acts>,
+    /// If one of its log directories has failed: the names of the partitions whose replicas are known to be offline.
+    pub failed_directory: Option<PartitionNames>,
+}
+
+/// Partitions, of which the first few are named.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PartitionNames {
+    /// At most five, for example `orders-3`.
+    pub first: Vec<String>,
+    /// How many there are, named or not.
+    pub count: usize,
+}
+
+impl PartitionNames {
+    const NAMED_MAX: usize = 5;
+
+    /// The names that these partitions have in `image`.
+    pub fn of(image: &MetadataImage, partitions: &BTreeSet<TopicPartition>) -> Self {
+        let name =
+            |place: &TopicPartition| Some(format!("{}-{}", image.topics().name(place.topic_id)?, place.partition));
+        Self { first: partitions.iter().filter_map(name).take(Self::NAMED_MAX).collect(), count: partitions.len() }
+    }
+}
+
+impl fmt::Display for PartitionNames {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.first.join(", "))?;
+        match self.count - self.first.len() {
+            0 => Ok(()),
+            more => write!(f, " and {more} more"),
+        }
+    }
 }
 
 /// The requests that a broker without migration settings has sent, and what it tells its clients.
@@ -51,6 +86,8 @@ pub struct Acts {
 pub enum Lack {
     /// It gets no requests, because it is fenced in the log.
     Fenced,
+    /// One of its log directories has failed, and its replicas of these partitions are offline.
+    FailedDirectory(PartitionNames),
     /// It does not accept requests.
     Unreached(String),
     /// It has not answered the requests with the full state.
@@ -73,6 +110,15 @@ impl fmt::Display for Lack {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Fenced => f.write_str("is alive in /brokers/ids, but fenced in the metadata log"),
+            Self::FailedDirectory(offline) => {
+                f.write_str("has a failed log directory")?;
+                if offline.count > 0 {
+                    write!(f, ", so its replicas of {offline} are offline")?;
+                }
+                f.write_str(
+                    ": replace the disk or remove it from log.dirs, then restart the broker, still in ZooKeeper mode",
+                )
+            }
             Self::Unreached(why) => write!(f, "does not accept the controller's requests: {why}"),
             Self::Everything => f.write_str("has not accepted the cluster's metadata (UpdateMetadata, LeaderAndIsr)"),
             Self::Refuses(errors) => {
@@ -97,6 +143,9 @@ impl Evidence {
     /// What is missing at the moment, for a broker that should use controller `own`. Empty if the broker works with it.
     pub fn lacks(&self, own: NodeId, now: Instant) -> Vec<Lack> {
         let Some(delivery) = &self.delivery else { return vec![Lack::Fenced] };
+        if let Some(offline) = &self.failed_directory {
+            return vec![Lack::FailedDirectory(offline.clone())];
+        }
         if let Some(why) = &delivery.trouble {
             return vec![Lack::Unreached(why.clone())];
         }
@@ -139,7 +188,7 @@ mod tests {
         let now = Instant::now() + Duration::from_secs(3600);
         let acts = Acts { names: Some(OWN), isr: true, shares_nothing: false, producer_ids: true };
         let taken = Delivery { answered_everything: true, told: Some(Offset(9)), ..Delivery::default() };
-        let of = |delivery: Delivery, acts| Evidence { delivery: Some(delivery), acts };
+        let of = |delivery: Delivery, acts| Evidence { delivery: Some(delivery), acts, failed_directory: None };
         let waits = |seconds| {
             let unanswered = Some(Unanswered { since: now - Duration::from_secs(seconds), end: Offset(10) });
             of(Delivery { unanswered, ..taken.clone() }, Some(acts))
@@ -150,6 +199,11 @@ mod tests {
             ("everything", shown(acts), vec![]),
             ("a request is under way", waits(10), vec![]),
             ("or for too long", waits(11), vec![Lack::Unanswered(Duration::from_secs(11))]),
+            (
+                "a failed disk",
+                Evidence { failed_directory: Some(PartitionNames::default()), ..shown(acts) },
+                vec![Lack::FailedDirectory(PartitionNames::default())],
+            ),
             ("no queue", Evidence::default(), vec![Lack::Fenced]),
             ("nothing yet", of(Delivery::default(), Some(Acts::default())), vec![Lack::Everything]),
             (

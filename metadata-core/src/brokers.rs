@@ -79,6 +79,9 @@ pub struct BrokerPresence {
     pub metadata_versions: Option<MetadataVersionRange>,
     /// Why the entry can't be parsed, if so. The broker is alive all the same.
     pub malformed: Option<String>,
+    /// How many failures of a log directory this run of the broker has reported in `/log_dir_event_notification`. A
+    /// report does not say which replicas are affected, so the controller has to ask the broker.
+    pub log_dir_failures: u32,
 }
 
 impl BrokerPresence {
@@ -92,6 +95,7 @@ impl BrokerPresence {
             cluster_id: None,
             metadata_versions: None,
             malformed: None,
+            log_dir_failures: 0,
         }
     }
 }

@@ -1,10 +1,13 @@
-//! The watch on `/brokers/ids`.
+//! The watch on `/brokers/ids`, and on the failures of log directories that these brokers report.
 //!
 //! It uses only one-shot watches, because persistent ones don't survive a reconnect with the client library. One watch
 //! is on the children and one on the data of each child, because a broker may replace its registration. When a watch
 //! fires, everything is read again *together with* setting the next watches, so no change can fall between the two. The
 //! same happens after a lost connection or session, because a watch doesn't report what changed while it was
 //! disconnected.
+//!
+//! Kafka's controller deletes a report in `/log_dir_event_notification` once it has read it. We leave it there, so that
+//! every later leader finds it too. It counts for as long as the run of the broker that made it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,13 +15,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::select_all;
-use metadata_core::brokers::{BrokerIds, BrokerPresence};
+use metadata_core::brokers::{BrokerIds, BrokerIncarnation, BrokerPresence};
 use metadata_core::error::Result;
 use metadata_core::id::NodeId;
 
-use crate::client::{Children, UnknownCause, WatchFuture, ZkCode, ZkConnector, ZkError, ZkSession};
+use crate::client::{UnknownCause, WatchFuture, ZkCode, ZkConnector, ZkError, ZkSession, watch_children};
 use crate::error::{connect_error, zk_error};
 use crate::znode::broker::BrokerIdZnode;
+use crate::znode::notification::decode_log_dir_event;
 use crate::znode::path;
 
 /// How long to wait before the next look while `/brokers/ids` does not exist or ZooKeeper can't be reached.
@@ -72,32 +76,48 @@ impl ZkBrokerIds {
 async fn read_and_watch(
     session: &Arc<dyn ZkSession>,
 ) -> std::result::Result<(BTreeMap<NodeId, BrokerPresence>, WatchFuture), ZkError> {
-    loop {
-        match session.watch_children(path::BROKER_IDS).await {
-            Ok((children, watch)) => {
-                let (brokers, mut watches) = registrations(session, children).await?;
-                watches.push(watch);
-                return Ok((brokers, Box::pin(async move { select_all(watches).await.0 })));
-            }
-            Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => {
-                // Kafka creates the parent before the first broker registers, so wait for it.
-                let (stat, watch) = session.watch_exists(path::BROKER_IDS).await?;
-                if stat.is_none() {
-                    return Ok((BTreeMap::new(), watch));
-                }
-                // It was created in between.
-            }
+    let (ids, ids_watch) = watch_children(session, path::BROKER_IDS).await?;
+    let (mut brokers, mut watches) = registrations(session, &ids).await?;
+    let (events, events_watch) = watch_children(session, path::LOG_DIR_EVENTS).await?;
+    count_log_dir_failures(session, &events, &mut brokers).await?;
+    watches.extend([ids_watch, events_watch]);
+    Ok((brokers, Box::pin(async move { select_all(watches).await.0 })))
+}
+
+/// Adds the reports with these names to the brokers that made them in their present run.
+async fn count_log_dir_failures(
+    session: &Arc<dyn ZkSession>,
+    names: &[String],
+    brokers: &mut BTreeMap<NodeId, BrokerPresence>,
+) -> std::result::Result<(), ZkError> {
+    let reads: Vec<_> =
+        names.iter().map(|name| session.get_data(&format!("{}/{name}", path::LOG_DIR_EVENTS))).collect();
+    for read in reads {
+        let (reporter, reported_at) = match read.await {
+            Ok(node) => (decode_log_dir_event(&node.data), node.stat.czxid),
+            // A controller in ZooKeeper mode has handled it.
+            Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => continue,
             Err(error) => return Err(error),
+        };
+        match reporter.map(|id| brokers.get_mut(&id)) {
+            Ok(Some(broker)) => {
+                let is_of_this_run =
+                    matches!(broker.incarnation, BrokerIncarnation::Znode { czxid } if czxid < reported_at);
+                broker.log_dir_failures += u32::from(is_of_this_run);
+            }
+            Ok(None) => {}
+            Err(reason) => tracing::warn!(%reason, "a report in /log_dir_event_notification names no broker"),
         }
     }
+    Ok(())
 }
 
 /// The registration in each child, and a watch on each.
 async fn registrations(
     session: &Arc<dyn ZkSession>,
-    children: Children,
+    names: &[String],
 ) -> std::result::Result<(BTreeMap<NodeId, BrokerPresence>, Vec<WatchFuture>), ZkError> {
-    let named = children.names.iter().filter_map(|name| match name.parse() {
+    let named = names.iter().filter_map(|name| match name.parse() {
         Ok(id) => Some((NodeId(id), format!("{}/{name}", path::BROKER_IDS))),
         Err(_) => {
             tracing::warn!(znode = name, "a child of /brokers/ids is not a broker id and is ignored");

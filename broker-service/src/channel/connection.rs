@@ -61,7 +61,7 @@ pub(super) async fn deliver(
     let mut said = String::new();
     loop {
         let message = queue.first().await;
-        let outcome = attempt(&receiver, &security, &mut link, &message, &turns).await;
+        let outcome = attempt(&receiver, &security, &mut link, &queue, &message, &turns).await;
         troubles.note(receiver.id, outcome.as_ref().map(drop));
         match outcome {
             Ok(refused) => {
@@ -87,6 +87,7 @@ async fn attempt(
     receiver: &Receiver,
     security: &ChannelSecurity,
     link: &mut Option<Link>,
+    queue: &Queue,
     message: &Message,
     turns: &Turns,
 ) -> Result<Vec<String>, Trouble> {
@@ -95,20 +96,20 @@ async fn attempt(
         Some(usable) => link.insert(usable),
         None => link.insert(connect(receiver, security, message.controller()).await?),
     };
-    tell(receiver, link, message, turns).await
+    let answered = answered(receiver.id, link, queue, message, turns).await?;
+    refusals(receiver, message, answered)
 }
 
-/// Sends one request and examines the response. Returns what the broker refused of it.
-async fn tell(receiver: &Receiver, link: &mut Link, message: &Message, turns: &Turns) -> Result<Vec<String>, Trouble> {
-    let Answered { codes, of_other_topics } = answered(receiver.id, link, message, turns).await?;
+/// What the broker refused of a request.
+fn refusals(receiver: &Receiver, message: &Message, answered: Answered) -> Result<Vec<String>, Trouble> {
+    let Answered { codes, of_other_topics } = answered;
     let whole = codes.first().copied().unwrap_or_default();
     allowed(whole)?;
     for error in errors_in(&codes) {
         // Sending it again would not help; the next change is sent all the same (Kafka logs this too).
         tracing::warn!(broker = %receiver.id, request = message.name(), error, "a broker in ZooKeeper mode refuses a request");
     }
-    // A log directory that failed earlier does not count, because the broker could not do anything about it. Topics are
-    // named instead of their error.
+    // For these two errors the partitions or topics are named instead.
     let told = [KafkaError::KafkaStorageError, KafkaError::InconsistentTopicId].map(KafkaError::code);
     let refused: Vec<i16> = codes.into_iter().filter(|code| !told.contains(code)).collect();
     let refused = errors_in(&refused).into_iter().map(|error| format!("{error} ({})", message.name()));
@@ -141,13 +142,20 @@ struct Answered {
 }
 
 /// Sends a request, and reads the response.
-async fn answered(to: NodeId, link: &mut Link, message: &Message, turns: &Turns) -> Result<Answered, Trouble> {
+async fn answered(
+    to: NodeId,
+    link: &mut Link,
+    queue: &Queue,
+    message: &Message,
+    turns: &Turns,
+) -> Result<Answered, Trouble> {
     let own = message.controller();
     let mut of_other_topics = None;
     let codes = match message {
         Message::LeaderAndIsr(it) => {
             let version = propagate::LeaderAndIsrRequest::VERSION;
             let answer = link.ask(&leader_and_isr(it), version, own, ANSWER_BYTES_MAX).await?;
+            queue.note_offline_replicas(it, &answer);
             of_other_topics = topic_ids::of_other_topics(&answer, it);
             if let Some(reason) = &of_other_topics {
                 tracing::warn!(broker = %to, reason, "a broker refuses requests for replicas under other topic ids");

@@ -7,7 +7,7 @@ use metadata_core::id::{NodeId, Offset};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::Open;
+use super::{OfflineReplicas, Open};
 
 /// What a broker has accepted under the current claim of ZooKeeper.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,6 +24,8 @@ pub struct Delivery {
     pub unanswered: Option<Unanswered>,
     /// Why it does not accept requests, as half a sentence that follows "broker 1".
     pub trouble: Option<String>,
+    /// Its replicas in log directories that have failed.
+    pub offline: OfflineReplicas,
 }
 
 /// A request that a broker has not answered yet.

@@ -3,8 +3,9 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use kafka_protocol::messages::LeaderAndIsrResponse;
 use metadata_core::id::Offset;
-use migration::propagate::{Enqueued, RequestType, TakenUpTo};
+use migration::propagate::{Enqueued, LeaderAndIsrRequest, RequestType, TakenUpTo};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -75,6 +76,14 @@ impl Queue {
         }
     }
 
+    /// Takes what the broker's answer says about its disks.
+    pub(super) fn note_offline_replicas(&self, request: &LeaderAndIsrRequest, answer: &LeaderAndIsrResponse) {
+        let mut inner = self.inner();
+        inner.delivery.offline.follow(request, answer);
+        // The next controller must ask again, in case this one fails before the log has these replicas as lost.
+        inner.has_refused |= !inner.delivery.offline.partitions.is_empty();
+    }
+
     /// Removes `done` if it is still the first one. The broker has answered it, and `refused` some of it.
     pub(super) fn done(&self, done: &Arc<Message>, refused: Vec<String>) {
         let mut inner = self.inner();
@@ -123,8 +132,7 @@ impl Queue {
 mod tests {
     use metadata_core::id::{KRaftLeaderEpoch, NodeId, ZkControllerEpoch};
     use migration::propagate::{
-        ActingController, BrokerRequest, ControllerMode, LeaderAndIsrRequest, Stamp, StopReplicaRequest,
-        UpdateMetadataRequest,
+        ActingController, BrokerRequest, ControllerMode, Stamp, StopReplicaRequest, UpdateMetadataRequest,
     };
 
     use super::super::encoded::Encodings;

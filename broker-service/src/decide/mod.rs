@@ -12,6 +12,7 @@ pub mod create_topics;
 pub mod delete_topics;
 pub mod elect_leaders;
 pub mod elections;
+pub mod failed_directories;
 pub mod features;
 pub mod mutation_quota;
 pub mod partition;

@@ -18,6 +18,7 @@ use std::time::{Duration, SystemTime};
 use async_trait::async_trait;
 use broker_registry::watched_czxid;
 use kafka_protocol::messages::{DescribeQuorumResponse, EnvelopeRequest, EnvelopeResponse};
+use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{BrokerEpoch, NodeId, TimestampMs};
 use metadata_core::image::Endpoint;
 use metadata_core::log::MetadataLog;
@@ -40,8 +41,9 @@ use self::partitions::Partitions;
 use crate::channel::{ChannelSecurity, Deliveries};
 use crate::convert::node;
 use crate::decide::authorize::{Action, Operation};
+use crate::decide::failed_directories::offline_partitions;
 use crate::error::KafkaError;
-use crate::proof::Evidence;
+use crate::proof::{Evidence, PartitionNames};
 use crate::wire::{
     self, Caller, ClientLogin, Forwarded, ListenerLimits, ListenerPort, ListenerSecurity, Request, Response, Service,
 };
@@ -177,6 +179,7 @@ impl BrokerService {
             _ = brokers => {}
             () = self.admin.watch() => {}
             () = self.partitions.balance(self.options.admin.leader_balance_every) => {}
+            () = self.partitions.follow_disks(&self.options.deliveries) => {}
             () = self.acquaint() => {}
         }
     }
@@ -195,16 +198,20 @@ impl BrokerService {
         if image.zk_migration_state() != ZkMigrationState::Migration {
             return None;
         }
-        let alive = self.migration.brokers_in_zookeeper().borrow().as_ref()?.keys().copied().collect::<Vec<_>>();
+        let alive = self.migration.brokers_in_zookeeper().borrow().clone()?;
         let mut deliveries = self.options.deliveries.now();
-        let mut of = |id: NodeId| {
+        let mut of = |id: NodeId, presence: &BrokerPresence| {
             let broker = image.cluster().broker(id).filter(|broker| broker.is_migrating_zk_broker && !broker.fenced);
             let Some(broker) = broker else { return Evidence::default() };
             let asks_here = watched_czxid(broker.incarnation_id).is_some();
             let acts = asks_here.then(|| self.acquaintances.acts(id, broker.epoch));
-            Evidence { delivery: deliveries.remove(&id), acts }
+            let delivery = deliveries.remove(&id);
+            let answered = delivery.as_ref().map(|delivery| delivery.offline.clone()).unwrap_or_default();
+            let offline = offline_partitions(&image, id, &answered);
+            let has_failed = presence.log_dir_failures > 0 || !offline.is_empty();
+            Evidence { delivery, acts, failed_directory: has_failed.then(|| PartitionNames::of(&image, &offline)) }
         };
-        Some(alive.into_iter().map(|id| (id, of(id))).collect())
+        Some(alive.iter().map(|(id, presence)| (*id, of(*id, presence))).collect())
     }
 
     /// Answers a request that was not forwarded.

@@ -22,11 +22,13 @@ use migration::MigrationHandle;
 use migration::gate::WriteClass;
 use tokio::sync::watch;
 
+use crate::channel::{Deliveries, Delivery};
 use crate::convert::{broker, brokers, from_kafka, node, to_kafka};
 use crate::decide::alter_partition::{self, Outcome, alter_partitions};
 use crate::decide::assign_directories::assign_directories;
 use crate::decide::elect_leaders::{Wanted, elect_leaders};
 use crate::decide::elections::{ClusterFitness, Elections, alive_in_zookeeper, may_need_elections};
+use crate::decide::failed_directories::follow_offline_replicas;
 use crate::decide::{Decided, producer_ids};
 use crate::error::KafkaError;
 use crate::write::MetadataWriter;
@@ -36,6 +38,9 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 
 /// How often it is checked whether the run of a broker has ended that was fenced before, which writes no record.
 const RUNS_CHECKED_EVERY: Duration = Duration::from_millis(500);
+
+/// How often the brokers' answers are checked for failed log directories.
+const DISKS_CHECKED_EVERY: Duration = Duration::from_millis(250);
 
 /// The brokers in `/brokers/ids`; `None` while that can't be read.
 type InZooKeeper = watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>>>;
@@ -156,6 +161,32 @@ impl Partitions {
             let Some(look_again) = look_again else { continue };
             if self.news(now, &image, &ended, &mut there, look_again).await.is_err() {
                 return;
+            }
+        }
+    }
+
+    /// Writes into the log which replicas brokers in ZooKeeper mode report as offline, and which work again. Runs until it
+    /// is dropped.
+    pub(super) async fn follow_disks(&self, deliveries: &Deliveries) {
+        loop {
+            tokio::time::sleep(DISKS_CHECKED_EVERY).await;
+            for (id, Delivery { offline, .. }) in deliveries.now() {
+                let has_lost_replicas = self.log.image().topics().tally().lost_replicas(id).next().is_some();
+                if offline.partitions.is_empty() && !has_lost_replicas {
+                    continue;
+                }
+                let decide = |image: &_| {
+                    let there = alive(&self.migration, image);
+                    let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
+                    let records = follow_offline_replicas(&fitness, self.unclean.by_default, id, &offline);
+                    Ok(Decided { answer: !records.is_empty(), records })
+                };
+                match (self.writer.write(WriteClass::LeaderAndIsr, decide).await, offline.partitions.len()) {
+                    (Ok(false), _) => {}
+                    (Ok(true), 0) => tracing::info!(broker = %id, "all replicas of a broker work again"),
+                    (Ok(true), replicas) => tracing::warn!(broker = %id, replicas, "a log directory has failed"),
+                    (Err(error), _) => tracing::debug!(broker = %id, %error, "offline replicas were not written yet"),
+                }
             }
         }
     }

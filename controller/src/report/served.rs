@@ -88,7 +88,7 @@ mod tests {
             let unanswered =
                 waits.map(|seconds| Unanswered { since: now - Duration::from_secs(seconds), end: Offset(90) });
             let delivery = Delivery { told: told.map(Offset), unanswered, ..Delivery::default() };
-            let evidence = Evidence { delivery: Some(delivery), acts: None };
+            let evidence = Evidence { delivery: Some(delivery), ..Evidence::default() };
             let all = ServedReport::of_all(&[(NodeId(1), evidence)].into(), NodeId(3000), Offset(100), now);
             (all[0].told_offset, all[0].behind_records, all[0].unanswered_ms)
         };

@@ -46,10 +46,20 @@ pub(crate) fn in_zookeeper_mode<'a>(
 
 /// Every registered broker, of either mode, fenced or not.
 pub(super) fn live_brokers(image: &MetadataImage) -> Arc<[LiveBroker]> {
-    let brokers = image.cluster().brokers();
-    brokers
-        .map(|(id, broker)| LiveBroker { id, endpoints: broker.endpoints.clone(), rack: broker.rack.clone() })
-        .collect()
+    image.cluster().brokers().map(live_broker).collect()
+}
+
+/// The brokers that ZooKeeper's controller would list as live: without those that are down, so that clients don't try
+/// them. A broker with migration settings is fenced until it has read the log, and serves clients all the same.
+fn running_brokers(image: &MetadataImage) -> impl Iterator<Item = LiveBroker> {
+    let is_down = |broker: &BrokerRegistration| {
+        broker.fenced && (!broker.is_migrating_zk_broker || watched_czxid(broker.incarnation_id).is_some())
+    };
+    image.cluster().brokers().filter(move |(_, broker)| !is_down(broker)).map(live_broker)
+}
+
+fn live_broker((id, broker): (NodeId, &Arc<BrokerRegistration>)) -> LiveBroker {
+    LiveBroker { id, endpoints: broker.endpoints.clone(), rack: broker.rack.clone() }
 }
 
 /// The broker that stands in for a controller at each listener, by the listener's name.
@@ -59,7 +69,7 @@ fn deputy_at_each(image: &MetadataImage) -> BTreeMap<&str, (NodeId, &Endpoint)> 
     listeners.into_iter().filter_map(|listener| Some((listener, *deputies(image, listener).first()?))).collect()
 }
 
-/// The live brokers, with the controller among them. The controller is reached `at` these addresses, and at each other
+/// The running brokers, with the controller among them. The controller is reached `at` these addresses, and at each other
 /// listener through a deputy, because clients must find a controller on every listener.
 pub(super) fn live_brokers_with(
     controller: NodeId,
@@ -74,7 +84,7 @@ pub(super) fn live_brokers_with(
     let racks = image.cluster().brokers().map(|(_, broker)| broker.rack.clone());
     let rack = racks.collect::<Option<Vec<_>>>().and_then(|racks| racks.into_iter().next());
     let own = LiveBroker { id: controller, endpoints, rack };
-    live_brokers(image).iter().cloned().chain([own]).collect()
+    running_brokers(image).chain([own]).collect()
 }
 
 /// The addresses of the leaders of these partitions.
@@ -147,12 +157,14 @@ fn present(
     UpdateMetadataPartition::Present {
         partition: key.partition,
         registration: Arc::clone(registration),
-        offline_replicas: offline(image, &registration.replicas),
+        offline_replicas: offline(image, registration),
     }
 }
 
-fn offline(image: &MetadataImage, replicas: &[NodeId]) -> Vec<NodeId> {
-    replicas.iter().copied().filter(|id| image.cluster().broker(*id).is_none()).collect()
+/// The replicas on brokers that are not registered, or in a log directory that has failed.
+fn offline(image: &MetadataImage, partition: &PartitionRegistration) -> Vec<NodeId> {
+    let is_lost = |id: NodeId| partition.lost_replicas().any(|lost| lost == id);
+    partition.replicas.iter().copied().filter(|id| image.cluster().broker(*id).is_none() || is_lost(*id)).collect()
 }
 
 /// The differences between two images.
@@ -300,8 +312,9 @@ pub(super) fn changes(
 ) -> Changes {
     let difference = Difference::between(before, after, came_or_went);
     let sees_deputies = receivers.values().any(|receiver| receiver.mode == ControllerMode::ZooKeeper);
-    let brokers =
-        live_brokers(before) != live_brokers(after) || sees_deputies && deputy_at_each(before) != deputy_at_each(after);
+    let differs_with_controller =
+        || deputy_at_each(before) != deputy_at_each(after) || !running_brokers(before).eq(running_brokers(after));
+    let brokers = live_brokers(before) != live_brokers(after) || sees_deputies && differs_with_controller();
     let mut changes = Changes { brokers, ..Changes::default() };
     let mut stopped: BTreeMap<NodeId, Stops<'_>> = BTreeMap::new();
     let mut stop = |id: NodeId, key, name, epoch| {
@@ -313,7 +326,7 @@ pub(super) fn changes(
         let partition = UpdateMetadataPartition::Deleted {
             partition: key.partition,
             replicas: was.replicas.to_vec(),
-            offline_replicas: offline(after, &was.replicas),
+            offline_replicas: offline(after, was),
         };
         push(&mut changes.deleted, name, key.topic_id, partition);
         was.replicas.iter().for_each(|id| stop(*id, key, name, None));

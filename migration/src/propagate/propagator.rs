@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use metadata_core::brokers::{BrokerIncarnation, BrokerPresence};
 use metadata_core::error::Result;
 use metadata_core::id::{BrokerEpoch, NodeId, Offset};
 use metadata_core::image::{Endpoint, MetadataImage};
@@ -88,6 +89,8 @@ pub struct Propagator {
     /// Brokers that an earlier controller may have sent more than is known, until they have taken something from this
     /// one.
     unsure: BTreeSet<NodeId>,
+    /// The run of each broker that has reported failed log directories, and how many it had reported when it was asked.
+    log_dir_failures: BTreeMap<NodeId, (BrokerIncarnation, u32)>,
 }
 
 impl Propagator {
@@ -103,6 +106,7 @@ impl Propagator {
             departures: Departures::default(),
             before: Some(Before::default()),
             unsure: BTreeSet::new(),
+            log_dir_failures: BTreeMap::new(),
         }
     }
 
@@ -144,6 +148,22 @@ impl Propagator {
         }
     }
 
+    /// Takes the brokers in `/brokers/ids`. One that has reported a failed log directory since the last call is sent
+    /// everything with the next image, because only its answer shows which replicas are offline
+    /// (`KafkaController.onBrokerLogDirFailure`).
+    pub fn follow_log_dir_failures(&mut self, present: &BTreeMap<NodeId, BrokerPresence>) {
+        for (id, broker) in present.iter().filter(|(_, broker)| broker.log_dir_failures > 0) {
+            let reported = (broker.incarnation, broker.log_dir_failures);
+            if self.log_dir_failures.insert(*id, reported) == Some(reported) {
+                continue;
+            }
+            match self.brokers.get_mut(id) {
+                Some((_, Standing::Closing)) | None => {}
+                Some((_, standing)) => *standing = Standing::Owed { before: None },
+            }
+        }
+    }
+
     /// The receivers that were sent something before, grouped by the image that was sent last. Usually it is the same
     /// for all.
     fn groups(&self, now: &BTreeMap<NodeId, Receiver>) -> Vec<Group> {
@@ -172,7 +192,9 @@ impl Propagator {
             let told = before.brokers.remove(&id).filter(|(epoch, told)| {
                 Some(*epoch) == receiver.epoch && receivers(told, &self.listener).get(&id) == Some(&receiver)
             });
-            let told = told.map(|(_, told)| told);
+            // Only the answer to a full request shows whether lost replicas work again.
+            let has_lost_replicas = image.topics().tally().lost_replicas(id).next().is_some();
+            let told = told.filter(|_| !has_lost_replicas).map(|(_, told)| told);
             if told.is_none() && !self.departures.was_told_by_another(&receiver) {
                 continue;
             }

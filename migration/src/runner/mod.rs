@@ -139,7 +139,15 @@ impl Migration {
         let telling = channel.clone().map(|(channel, listener)| {
             let elected = handle.elected.subscribe();
             let (log, among_brokers) = (Arc::clone(&ports.log), options.among_brokers.clone());
-            Telling::new(log, channel, listener, among_brokers, elected, ports.controllers.announcer())
+            Telling::new(
+                log,
+                channel,
+                listener,
+                among_brokers,
+                elected,
+                registry.present(),
+                ports.controllers.announcer(),
+            )
         });
         let (telling, tells) = telling.unzip();
         let migration = Self {

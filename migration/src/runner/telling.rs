@@ -16,6 +16,7 @@ use metadata_core::store::Claimed;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use super::watched::Brokers;
 use crate::propagate::{ActingController, Before, BrokerChannel, Departures, Propagator};
 
 /// How long to wait after a failure of the channel.
@@ -65,13 +66,14 @@ impl Telling {
         listener: String,
         among_brokers: BTreeMap<String, Endpoint>,
         elected: Elected,
+        present: watch::Receiver<Option<Brokers>>,
         announcer: Option<Arc<dyn Announcer>>,
     ) -> (Self, BoxFuture<'static, ()>) {
         let acting = Arc::new(watch::Sender::new(None));
         let (done, told) = watch::channel(0);
         let propagator =
             move |controller| Propagator::new(controller, listener.clone()).among_brokers(among_brokers.clone());
-        let others = Others { elected, announcer };
+        let others = Others { elected, present, announcer };
         let work = tell(log, channel, propagator, acting.subscribe(), done, others);
         (Self { acting, claims: Arc::default(), told }, Box::pin(work))
     }
@@ -100,6 +102,8 @@ impl Telling {
 /// Other inputs for a new active controller.
 struct Others {
     elected: Elected,
+    /// The brokers in `/brokers/ids`; `None` while they are unknown.
+    present: watch::Receiver<Option<Brokers>>,
     announcer: Option<Arc<dyn Announcer>>,
 }
 
@@ -183,6 +187,9 @@ async fn tell(
             propagator.claimed(controller);
             *claim = number;
         }
+        if let Some(present) = &*others.present.borrow_and_update() {
+            propagator.follow_log_dir_failures(present);
+        }
         let image = log.image();
         let end = image.position().end_offset;
         let began = Instant::now();
@@ -206,6 +213,7 @@ async fn tell(
             tokio::select! {
                 changed = acting.changed() => if changed.is_err() { return },
                 committed = log.committed(end) => if committed.is_err() { return },
+                Ok(()) = others.present.changed() => {}
                 () = tokio::time::sleep_until(later.unwrap_or(began)), if later.is_some() => {}
                 _ = announces.tick() => {
                     others.announce(propagator, controller, &*channel);

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use broker_registry::watched_incarnation;
+use metadata_core::brokers::BrokerPresence;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{
-    BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId, ZkControllerEpoch, ZkVersion,
+    BrokerEpoch, DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId, ZkControllerEpoch, ZkVersion,
 };
 use metadata_core::image::{Endpoint, MetadataImage};
 use metadata_core::leadership::{Fence, KraftLeadership, Leadership, ZkClaim};
@@ -263,6 +264,38 @@ fn the_next_controller_greets_brokers_and_tells_them_only_what_they_lack() {
 }
 
 #[test]
+fn a_broker_that_reports_a_failed_log_directory_is_asked_about_all_its_replicas_once() {
+    let mut propagator = Propagator::new(controller(8), "PLAINTEXT");
+    plan(&mut propagator, &start());
+    for (what, czxid, log_dir_failures, is_asked) in [
+        ("no report", 5, 0, false),
+        ("a report", 5, 1, true),
+        ("the same again", 5, 1, false),
+        ("a second disk", 5, 2, true),
+        ("as many in its next run", 6, 2, true),
+    ] {
+        let broker = BrokerPresence { log_dir_failures, ..BrokerPresence::in_zookeeper(czxid) };
+        propagator.follow_log_dir_failures(&[(NodeId(2), broker)].into());
+        let told = lines(&plan(&mut propagator, &start()));
+        assert_eq!(told.iter().any(|line| line.starts_with("2: lead FULL")), is_asked, "{what}: {told:?}");
+        assert!(told.iter().all(|line| line.starts_with("2: ")), "{what}: {told:?}");
+    }
+}
+
+#[test]
+fn a_lost_replica_is_offline_for_clients_and_the_next_controller_asks_whether_it_works_again() {
+    let directories = Some(vec![DirectoryId::LOST, DirectoryId::MIGRATING]);
+    let now = apply(&start(), &[change(1, 0, |c| c.directories = directories)]);
+    let took = |id: i32| (NodeId(id), (BrokerEpoch(id.into()), now.position().end_offset));
+    let mut known = Before::of([took(1), took(2)].into());
+    known.follow(&now);
+    let told = lines(&plan(&mut Propagator::new(controller(8), "PLAINTEXT").going_on_from(known), &now));
+    let is_asked = |id: i32| told.iter().any(|line| line.starts_with(&format!("{id}: lead FULL")));
+    assert_eq!([1, 2].map(is_asked), [true, false], "{told:?}");
+    assert!(told.iter().any(|line| line.contains("a#1-0 leader 1 epoch 5 offline 1")), "{told:?}");
+}
+
+#[test]
 fn a_changed_partition_is_told_to_all_and_led_by_its_replicas() {
     let told = after(&[change(1, 0, |c| {
         c.leader = NodeId(2);
@@ -500,6 +533,24 @@ fn brokers_that_never_asked_find_the_controller_among_the_brokers() {
         panic!("it is told again")
     };
     assert_eq!(*endpoints, own);
+}
+
+#[test]
+fn a_broker_without_migration_settings_does_not_list_brokers_that_are_down() {
+    let without_settings = |id: i32| {
+        let mut record = registration(id, id.into(), true, false);
+        if let MetadataRecord::RegisterBroker(record) = &mut record {
+            record.incarnation_id = watched_incarnation(id.into());
+        }
+        record
+    };
+    let image = apply(&start(), &[without_settings(1), without_settings(5)]);
+    let own = [("PLAINTEXT".to_owned(), Endpoint { host: "controller".into(), port: 7, security_protocol: 0 })];
+    let mut propagator = Propagator::new(controller(7), "PLAINTEXT").among_brokers(own.into());
+    plan(&mut propagator, &image);
+    let told = lines(&plan(&mut propagator, &apply(&image, &[fence(4), fence(5)])));
+    // Broker 6 has migration settings, so it may be serving clients although it is fenced.
+    assert!(told.contains(&"1: update INCREMENTAL live 1,2,3,6,3000".to_owned()), "{told:?}");
 }
 
 /// What a broker without migration settings is sent in addition to everything when it comes back: the replicas that

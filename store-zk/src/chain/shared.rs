@@ -21,7 +21,7 @@ use super::actor::Actor;
 use super::difference::is_setting;
 use super::held_back::{self, Change, HeldBack, Znodes};
 use super::sync::{DELETIONS_ALWAYS_ALLOWED, ENTITIES_PER_CHUNK, actual, entities};
-use crate::client::{Stat, WatchEvent, ZkCode, ZkError, ZkSession};
+use crate::client::{Stat, WatchEvent, ZkSession, watch_children};
 use crate::compare::says_nothing;
 use crate::error::zk_error;
 use crate::import::{Importer, Problem, Remedy, derived_topic_id};
@@ -154,16 +154,8 @@ fn entity_of(root: &str, notification: &Znode) -> Option<Entity> {
 /// Signals whenever the children of `root` may have changed, for as long as the session lives.
 async fn follow(session: Arc<dyn ZkSession>, root: &'static str, noticed: Arc<Notify>) {
     loop {
-        let watch = match session.watch_children(root).await {
-            Ok((_, watch)) => watch,
-            Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => match session.watch_exists(root).await {
-                Ok((None, watch)) => watch,
-                Ok((Some(_), _)) => continue,
-                Err(_) => return,
-            },
-            // The chain notices by itself that its session is over, and sets new watches.
-            Err(_) => return,
-        };
+        // The chain notices by itself that its session is over, and sets new watches.
+        let Ok((_, watch)) = watch_children(&session, root).await else { return };
         // Signal only after the new watch is set: otherwise a change between a look and the next watch would be missed.
         noticed.notify_one();
         if watch.await == WatchEvent::Ended {

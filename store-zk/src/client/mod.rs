@@ -169,6 +169,26 @@ pub trait ZkSession: Send + Sync {
     fn close(&self) -> ZkFuture<()>;
 }
 
+/// The names of a znode's children, and a watch on them. A znode that does not exist yet has none, and the watch reports
+/// its creation.
+pub(crate) async fn watch_children(
+    session: &Arc<dyn ZkSession>,
+    parent: &str,
+) -> Result<(Vec<String>, WatchFuture), ZkError> {
+    loop {
+        match session.watch_children(parent).await {
+            Ok((children, watch)) => return Ok((children.names, watch)),
+            Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => {
+                // Otherwise it was created in between.
+                if let (None, watch) = session.watch_exists(parent).await? {
+                    return Ok((Vec::new(), watch));
+                }
+            }
+            Err(error) => return Err(error),
+        }
+    }
+}
+
 /// Opens sessions with one ensemble.
 #[async_trait]
 pub trait ZkConnector: Send + Sync {

@@ -2,6 +2,7 @@
 //! never learns of the change.
 
 use bytes::Bytes;
+use metadata_core::id::NodeId;
 
 use super::acl::{PatternType, ResourceType};
 use super::json::{Object, ObjectWriter};
@@ -67,6 +68,15 @@ pub fn decode_config_change(data: &[u8]) -> Result<String, Malformed> {
         Some((root, _)) if roots.contains(&root) => Ok(entity_path),
         _ => Err(Malformed::new(format!("{entity_path:?} is not the path of an entity"))),
     }
+}
+
+/// The broker that reports a failed log directory, for example `{"version":1,"broker":2,"event":1}` (Kafka:
+/// `LogDirEventNotificationSequenceZNode`). Like Kafka, this reads nothing else.
+///
+/// # Errors
+/// The data is not a JSON object, or has no number in `broker`.
+pub fn decode_log_dir_event(data: &[u8]) -> Result<NodeId, Malformed> {
+    Object::parse(data)?.int("broker").map(NodeId)
 }
 
 /// The resource in a literal access control notification, for example `TOPIC:foo`.

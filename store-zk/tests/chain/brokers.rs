@@ -198,3 +198,29 @@ async fn the_end_of_an_outage_is_told_though_nobody_came_or_went() {
     assert!(watch.next().await.is_err(), "the caller learns that the watch is disconnected");
     assert_eq!(next(&mut watch).await, [1], "and that it is connected again");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_log_directory_counts_for_the_run_of_the_broker_that_reported_it() {
+    let (zookeeper, mut watch) = cluster().await;
+    let report = |number: u8, data: &'static str| {
+        let path = format!("/log_dir_event_notification/log_dir_event_000000000{number}");
+        zookeeper.foreign(vec![ZkOp::create(path, data, ZkAcl::world_all())]).expect("a report");
+    };
+    let failures = async |watch: &mut ZkBrokerIds| {
+        let brokers = tokio::time::timeout(Duration::from_secs(3600), watch.next()).await.expect("the watch is deaf");
+        brokers.expect("the brokers").values().map(|broker| broker.log_dir_failures).collect::<Vec<_>>()
+    };
+    register(&zookeeper, 1);
+    register(&zookeeper, 2);
+    assert_eq!(failures(&mut watch).await, [0, 0]);
+    zookeeper.foreign(vec![ZkOp::create("/log_dir_event_notification", "", ZkAcl::world_all())]).expect("the parent");
+    report(0, "{");
+    report(1, r#"{"version":1,"broker":2,"event":1}"#);
+    assert_eq!(failures(&mut watch).await, [0, 1]);
+    report(2, r#"{"version":1,"broker":2,"event":1}"#);
+    assert_eq!(failures(&mut watch).await, [0, 2], "a second disk");
+    assert_eq!(failures(&mut ZkBrokerIds::new(Arc::new(zookeeper.connector()))).await, [0, 2], "another leader");
+    unregister(&zookeeper, 2);
+    register(&zookeeper, 2);
+    assert_eq!(failures(&mut watch).await, [0, 0], "its next run");
+}

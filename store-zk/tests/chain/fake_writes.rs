@@ -54,10 +54,11 @@ async fn dual_writing_reads_nothing() {
 }
 
 #[tokio::test]
-async fn registrations_of_brokers_are_all_that_is_watched() {
+async fn only_brokers_and_their_failed_disks_are_watched() {
     let (zookeeper, store) = cluster().await;
     let broker = || ZkOp::create("/brokers/ids/1", "{}", ZkAcl::world_all());
-    zookeeper.foreign(vec![broker()]).expect("a registration");
+    let reports = ZkOp::create("/log_dir_event_notification", "", ZkAcl::world_all());
+    zookeeper.foreign(vec![broker(), reports]).expect("a registration");
     let mut watch = ZkBrokerIds::new(std::sync::Arc::new(zookeeper.connector()));
     drop(watch.next().await.expect("the brokers"));
     let story = Story::new(113, 24);
@@ -67,7 +68,7 @@ async fn registrations_of_brokers_are_all_that_is_watched() {
     let watched = zookeeper.watched();
     assert!(watched.contains("/brokers/ids") && watched.contains("/brokers/ids/1"), "{watched:?}");
     let others: Vec<_> = watched.iter().filter(|path| !path.starts_with("/brokers/ids")).collect();
-    assert!(others.is_empty(), "{others:?}");
+    assert_eq!(others, ["/log_dir_event_notification"]);
 }
 
 /// The tree as bytes and versions, after the story was written.

@@ -124,6 +124,7 @@ fn telling(log: &MemLog, channel: &Arc<RecordedChannel>) -> Telling {
         "PLAINTEXT".to_owned(),
         BTreeMap::new(),
         watch::channel(Some(KRaftLeaderEpoch(i32::MAX))).1,
+        watch::channel(None).1,
         None,
     );
     drop(tokio::spawn(work));
