@@ -69,13 +69,14 @@ fn every_verb_that_the_documents_name_exists() {
 
 #[test]
 fn every_run_that_proves_a_promise_exists() {
-    let text = fs::read_to_string(repository_root().join("docs/promises.md")).unwrap();
+    let read = |page| fs::read_to_string(repository_root().join(page)).unwrap();
+    let text = read("docs/promises.md") + &read("docs/duties.md");
     let rows = text.lines().filter(|line| line.starts_with('|'));
     let parts = rows.flat_map(|row| row.split("`interop ").skip(1)).filter_map(|rest| rest.split('`').next());
     let known: Vec<&str> = Part::value_variants().iter().map(|part| part.name()).collect();
     assert!(parts.clone().count() > 0);
     for part in parts {
-        assert!(known.contains(&part), "docs/promises.md names `interop {part}`, which does not exist");
+        assert!(known.contains(&part), "a promise or a duty names `interop {part}`, which does not exist");
     }
 }
 

@@ -4,13 +4,15 @@
 //! - [`run`](mod@run): builds and runs the test programs;
 //! - [`account`]: compares the tests that should have run with those that did, and prints the table;
 //! - [`promises`]: after a whole run, each row of docs/promises.md counts as a test: the tests that it names must have
-//!   passed.
+//!   passed;
+//! - [`duties`]: the same for docs/duties.md.
 //!
 //! No test is skipped silently: a listed test that did not end counts as failed, and so does one with an `ignore`
 //! attribute. Only two kinds may be skipped, with a reason: cases of a contract suite that the store does not support,
 //! and tests that need something the machine does not allow.
 
 mod account;
+mod duties;
 mod libtest;
 mod promises;
 mod run;

@@ -29,7 +29,7 @@ const RUNS: [&str; 3] = ["chaos", "sim", "demo"];
 
 /// How a promise is proved.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Proof {
+pub(super) enum Proof {
     /// Tests of this account, then runs of other verbs; at least one in total.
     Shown { tests: Vec<String>, runs: Vec<String> },
     /// It is still being built.
@@ -80,7 +80,7 @@ fn judge(text: &str, ran: &[Test]) -> Vec<Test> {
     tests
 }
 
-fn judge_proof(id: &str, proof: &Proof, ends: &BTreeMap<String, &Account>) -> Account {
+pub(super) fn judge_proof(id: &str, proof: &Proof, ends: &BTreeMap<String, &Account>) -> Account {
     match proof {
         Proof::Shown { tests, runs } => {
             let wrong: Vec<String> = tests.iter().filter_map(|test| wrong_with(id, test, ends)).collect();
@@ -113,14 +113,17 @@ fn wrong_with(id: &str, test: &str, ends: &BTreeMap<String, &Account>) -> Option
     }
 }
 
-fn read(text: &str) -> Rows {
-    let lines = text.lines().filter(|line| line.starts_with('|'));
-    let cells = lines.map(|line| {
+/// The cells of each row of the tables in a document, without the heads of tables whose last column is `proof`.
+pub(super) fn table_rows(text: &str) -> impl Iterator<Item = Vec<&str>> {
+    let rows = text.lines().filter(|line| line.starts_with('|')).map(|line| {
         let inner = line.trim().trim_start_matches('|');
         inner.strip_suffix('|').unwrap_or(inner).split('|').map(str::trim).collect::<Vec<_>>()
     });
-    let is_head = |cells: &[&str]| cells == ["id", "promise", "proof"] || cells.iter().all(|cell| *cell == "---");
-    cells.filter(|cells| !is_head(cells)).map(|cells| (cells[0].to_owned(), read_row(&cells))).collect()
+    rows.filter(|cells| cells.last() != Some(&"proof") && !cells.iter().all(|cell| *cell == "---"))
+}
+
+fn read(text: &str) -> Rows {
+    table_rows(text).map(|cells| (cells[0].to_owned(), read_row(&cells))).collect()
 }
 
 fn read_row(cells: &[&str]) -> Result<Proof, String> {
@@ -133,7 +136,7 @@ fn read_row(cells: &[&str]) -> Result<Proof, String> {
     read_proof(id, proof)
 }
 
-fn read_proof(id: &str, text: &str) -> Result<Proof, String> {
+pub(super) fn read_proof(id: &str, text: &str) -> Result<Proof, String> {
     let with_reason = |rest: &str| match rest.split_once(':') {
         Some((what, reason)) if !reason.trim().is_empty() => Ok((what.trim().to_owned(), reason.trim().to_owned())),
         _ => Err(format!("{id} does not say why: {text:?}")),

@@ -11,7 +11,7 @@ use tokio::process::Command;
 
 use super::account::{Account, Report, Test, join, judge};
 use super::libtest::{parse, parse_list};
-use super::promises;
+use super::{duties, promises};
 use crate::cargo::{TestBinary, cargo, command, target_folder, test_binary};
 use crate::outcome::note;
 use crate::{repository_root, testbench};
@@ -105,6 +105,7 @@ impl Suite {
         }
         if options.filter.is_none() {
             tests.extend(promises::account(&repository_root(), &tests));
+            tests.extend(duties::account(&repository_root(), &tests));
         }
         note(format_args!("what the tests printed: {}", folder.display()));
         Ok(Report::of(&tests))
