@@ -11,8 +11,8 @@ use metadata_core::image::MetadataImage;
 use metadata_core::log::{Append, Gathered, LeaderAndEpoch, MetadataLog};
 use metadata_core::record::{MetadataRecord, VersionedRecord, ZkMigrationState};
 use metadata_core::store::Txn;
-use migration::MigrationHandle;
 use migration::gate::{Gate, GateError, WriteClass};
+use migration::{Authority, MigrationHandle, Status};
 use tokio::sync::Mutex;
 
 use crate::decide::{Decided, versioned};
@@ -60,6 +60,9 @@ pub enum NotWritten {
     /// The [`Turns`] were closed, for example by a rollback.
     #[error("this controller no longer writes to the log")]
     Closed,
+    /// Another controller may be active in ZooKeeper.
+    #[error("another controller may be active in ZooKeeper")]
+    InDoubt,
     /// The gate did not let the write through.
     #[error(transparent)]
     HeldBack(GateError),
@@ -78,7 +81,7 @@ pub enum NotWritten {
 impl From<NotWritten> for KafkaError {
     fn from(why: NotWritten) -> Self {
         match why {
-            NotWritten::NotLeading | NotWritten::Closed => Self::NotController,
+            NotWritten::NotLeading | NotWritten::Closed | NotWritten::InDoubt => Self::NotController,
             NotWritten::HeldBack(error) => Self::of_code(error.kafka_error_code()).unwrap_or(Self::NotController),
             NotWritten::Undecided(error) => error,
             NotWritten::Log(error) => match error.kind() {
@@ -126,7 +129,8 @@ impl MetadataWriter {
     /// Returns the leadership in which this controller may write.
     ///
     /// # Errors
-    /// NOT_CONTROLLER: another controller is the leader, or there is none, or the [`Turns`] are closed.
+    /// NOT_CONTROLLER: another controller is the leader, or there is none, or the [`Turns`] are closed, or a broker may
+    /// be the controller in ZooKeeper.
     pub async fn leads(&self) -> Result<LeaderAndEpoch, KafkaError> {
         Ok(self.leadership().await?)
     }
@@ -135,9 +139,25 @@ impl MetadataWriter {
         match self.log.leadership(None).await {
             // Checked before a write waits for its turn, because a rollback keeps the turn while ZooKeeper is silent.
             _ if self.turns.closed.load(Ordering::SeqCst) => Err(NotWritten::Closed),
+            Ok(now) if now.active && self.is_in_doubt() => Err(NotWritten::InDoubt),
             Ok(now) if now.active => Ok(now),
             _ => Err(NotWritten::NotLeading),
         }
+    }
+
+    fn is_in_doubt(&self) -> bool {
+        self.migration.as_ref().is_some_and(|(migration, _)| migration.watch().borrow().authority == Authority::InDoubt)
+    }
+
+    /// Returns once the leader of `epoch` has looked whether a broker is the controller in ZooKeeper.
+    async fn wait_for_authority(&self, epoch: KRaftLeaderEpoch) {
+        let migrates = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
+        let Some((migration, _)) = self.migration.as_ref().filter(|_| migrates) else { return };
+        let is_checked = |status: &Status| {
+            status.leadership.is_some_and(|led| led.epoch >= epoch) && status.authority != Authority::Unchecked
+        };
+        // A migration that was stopped has closed the turns.
+        drop(migration.watch().wait_for(is_checked).await);
     }
 
     /// Decides on the newest image, writes the result, and returns once it is committed. `decide` may be called again,
@@ -187,6 +207,11 @@ impl MetadataWriter {
     ) -> Result<Written<A>, NotWritten> {
         let decide = |image: &MetadataImage| decide(image).map_err(NotWritten::Undecided);
         let led = self.leadership().await?;
+        tokio::select! {
+            biased;
+            () = self.wait_for_authority(led.epoch) => {}
+            () = self.deposed(led) => return Err(NotWritten::NotLeading),
+        }
         let shares_settings = self.shares_settings().filter(|_| class == WriteClass::Settings);
         if self.gate.try_pass(class).map_err(NotWritten::HeldBack)?.is_none() {
             if shares_settings.is_none() {

@@ -103,7 +103,7 @@ fn not_written(why: NotWritten) -> Failure {
         NotWritten::HeldBack(error) => held_back(error),
         NotWritten::Log(error) => not_made(error),
         NotWritten::Closed => closed(),
-        NotWritten::NotLeading | NotWritten::Undecided(_) | NotWritten::Overtaken => {
+        NotWritten::NotLeading | NotWritten::InDoubt | NotWritten::Undecided(_) | NotWritten::Overtaken => {
             Failure::failed("the change was not made").because(&why).next("`status` shows the leader; try again there")
         }
     }

@@ -258,6 +258,7 @@ impl Controller {
         let store_options = ZkStoreOptions {
             // Brokers without migration settings write to ZooKeeper without asking a controller.
             brokers_write: among_brokers.is_some(),
+            watermark: log.zookeeper_watermark(),
             ..store_options(&settings, quorum, metadata_version, deletions_share_max)
         };
         let store = Arc::new(ZkStore::new(Arc::clone(&connector), store_options.clone()));
@@ -499,6 +500,11 @@ impl Controller {
         Some(age(first, SystemTime::now()))
     }
 
+    /// What the operator must know if ZooKeeper went back in time. Only the leader's knowledge is current.
+    pub(crate) fn restore_warning(&self, status: &Status) -> Option<String> {
+        (status.leadership.is_some() && self.store.is_restored()).then(|| store_zk::RESTORED.to_owned())
+    }
+
     /// The present status of this controller.
     pub async fn status(&self) -> StatusReport {
         let status = self.watch().borrow().clone();
@@ -523,7 +529,7 @@ impl Controller {
                 .or(status.reason.as_ref().map(ToString::to_string))
                 .or_else(|| why_nobody_leads(&quorum)),
             decision: status.decision.map(|decision| decision.to_string()),
-            warnings: status.warnings.clone(),
+            warnings: self.restore_warning(&status).into_iter().chain(status.warnings.iter().cloned()).collect(),
             since_ms: Some(self.chronicle.since_ms()),
             waiting_ms: status.waiting.as_ref().map(|waiting| millis(waiting.since.elapsed())),
             next_attempt_ms: status
@@ -722,6 +728,7 @@ impl Controller {
             }
             Finalization::Refused(blockers) => {
                 Err(Failure::blocked("the migration can't be finalized yet, and dual-write goes on")
+                    .whys(self.restore_warning(&self.watch().borrow()))
                     .whys(blockers.iter().map(ToString::to_string))
                     .next("fix these problems, then run the same command again"))
             }
@@ -771,13 +778,14 @@ impl Controller {
 }
 
 impl Controller {
-    /// Brings ZooKeeper in line with the log, whatever other clients have written there. Returns what was compared and
-    /// written.
+    /// Brings ZooKeeper in line with the log, whatever other clients have written there; if it went back in time, also
+    /// the settings that it otherwise decides. Returns what was compared and written.
     ///
     /// # Errors
     /// Dual-write is not running, or ZooKeeper can't be accessed.
     pub async fn mend(&self) -> Result<SyncedReport, Failure> {
         lead(&self.log).await?;
+        self.store.request_repair_after_restore();
         let mended = timeout(MEND_MAX, self.handle.mend()).await.unwrap_or_else(|_| {
             let message = format!("it took longer than {} minutes", MEND_MAX.as_secs() / 60);
             Err(Error::not_applied(ErrorKind::Unavailable, message))

@@ -228,7 +228,7 @@ pub enum ClaimRefusal {
     #[error(
         "/controller belongs to KRaft controller {holder} with epoch {holder_epoch}, but there is no /migration of \
          this log: a controller of another log claimed this ZooKeeper. Stop it; if its migration was abandoned, \
-         delete /controller, then try again"
+         run `deleteall /controller`, then try again"
     )]
     ForeignController {
         /// The controller that holds it.

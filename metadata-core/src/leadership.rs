@@ -24,6 +24,25 @@ pub struct ZkClaim {
     pub epoch_zk_version: ZkVersion,
 }
 
+/// The most that ZooKeeper is known to have confirmed. Neither number ever decreases there, unless ZooKeeper is restored
+/// from a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ZkWatermark {
+    /// The highest value of `/controller_epoch` after a claim.
+    pub epoch: ZkControllerEpoch,
+    /// The highest position of the marker (exclusive end).
+    pub end_offset: crate::id::Offset,
+}
+
+impl ZkWatermark {
+    /// Raises each number of `known` to at least this one's. Returns whether that changed anything.
+    pub fn raise(self, known: &mut Option<Self>) -> bool {
+        let other = known.unwrap_or(self);
+        let raised = Self { epoch: self.epoch.max(other.epoch), end_offset: self.end_offset.max(other.end_offset) };
+        known.replace(raised) != Some(raised)
+    }
+}
+
 /// What makes a store refuse the writes of earlier leaders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
@@ -56,7 +75,8 @@ pub enum Expected {
     /// branch of it, is refused.
     Log(LogExtent),
     /// As [`Expected::Log`], but with the operator's permission to claim a store in which another controller was active
-    /// since. The full sync that follows discards that controller's changes. Valid for one claim only.
+    /// since. The full sync that follows reports that controller's leaders, ISRs and new topics as
+    /// [`ahead`](crate::store::SyncReport::ahead), and discards its other changes.
     LogOverruling(LogExtent),
 }
 

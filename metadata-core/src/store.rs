@@ -212,8 +212,8 @@ pub struct SyncReport {
     pub deleted: u64,
     /// What the log must take over from the store, where it stays. Firstly, producer ids that were handed out: an id
     /// that is handed out twice makes brokers confuse the messages of two producers. Secondly, changes that others made
-    /// after the store was loaded under this claim. The store is in step only once the log has these records and
-    /// another sync finds none.
+    /// after the store was loaded under this claim. Thirdly, partitions that another controller has changed: a leader
+    /// epoch never goes back. The store is in step only once the log has these records and another sync finds none.
     pub ahead: Vec<VersionedRecord>,
     /// Metadata that the store can't hold. It never blocks the sync.
     pub unrepresentable: Vec<Unrepresentable>,
@@ -339,6 +339,15 @@ pub trait StoreWriter: Send {
     /// `Unsupported` without the capability; `Invalid` if it would delete more than the store's safety limit; otherwise
     /// as for [`Self::submit`].
     async fn full_sync(&mut self, image: &MetadataImage) -> Result<SyncReport>;
+
+    /// Removes what only protects the claim from operators, because the migration is about to be finalized. The claim
+    /// still holds, and the next one protects itself again. By default there is nothing to remove.
+    ///
+    /// # Errors
+    /// As for [`Self::barrier`].
+    async fn prepare_finalization(&mut self) -> Result<()> {
+        Ok(())
+    }
 
     /// The settings that others write into the store as well; `None` if only this writer does.
     fn shared_settings(&mut self) -> Option<&mut dyn SharedSettings>;

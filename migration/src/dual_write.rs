@@ -400,6 +400,8 @@ impl DualWriter {
             if !blockers.is_empty() {
                 return Ok(Err(blockers));
             }
+            // Before the record, because no controller writes to ZooKeeper after it.
+            self.writer.prepare_finalization().await?;
             let expected = self.before.position().end_offset;
             let records = vec![VersionedRecord::new(ZkMigrationState::PostMigration.to_record(), 0)];
             match self.log.append(Append { epoch, expected: Some(expected), txn: Txn::None, records }).await {

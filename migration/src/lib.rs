@@ -27,6 +27,7 @@
 //! # }
 //! ```
 
+mod authority;
 pub mod copy;
 pub mod driver;
 pub mod dual_write;
@@ -45,6 +46,7 @@ mod shared;
 mod status;
 mod store_answers;
 
+pub use authority::Authority;
 pub use driver::Decision;
 pub use driver::State;
 pub use failure::chain as error_chain;

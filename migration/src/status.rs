@@ -13,6 +13,7 @@ use metadata_core::record::ZkMigrationState;
 use metadata_core::store::{Claimed, SyncReport};
 use tokio::time::Instant;
 
+use crate::authority::Authority;
 use crate::copy::CopyProgress;
 use crate::driver::{Decision, State};
 use crate::dual_write::DualWriteProgress;
@@ -36,6 +37,8 @@ pub struct Status {
     pub zookeeper_at: Option<Position>,
     /// This controller's leadership, while it leads.
     pub leadership: Option<KraftLeadership>,
+    /// Whether the leader may serve brokers. It is always assumed unless the log is in state MIGRATION.
+    pub authority: Authority,
     /// The present claim of ZooKeeper.
     pub claimed: Option<Claimed>,
     /// Why nothing goes on; `None` while something does.
@@ -130,6 +133,7 @@ impl Status {
             log_end: image.position(),
             zookeeper_at: None,
             leadership: None,
+            authority: Authority::Unchecked,
             claimed: None,
             reason: None,
             waiting: None,

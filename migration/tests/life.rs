@@ -24,7 +24,7 @@ use metadata_core::record::{
 };
 use metadata_core::store::{MetadataStore, Txn};
 use metadata_core::uuid::Uuid;
-use migration::{MigrationHandle, State};
+use migration::{Authority, MigrationHandle, State};
 
 use crate::cluster::{CONTROLLER, Channel, Cluster, broker, end, reach, zookeeper_content};
 use crate::ports::{Calls, shared, shared_in};
@@ -624,6 +624,31 @@ async fn brokers_are_told_while_zookeeper_is_compared_with_the_copy() {
     cluster.calls.syncing.send_replace(true);
     cluster.in_step(&handle).await;
     assert_eq!(*sent.borrow(), before, "the broker is told everything once");
+    end(handle, task).await;
+}
+
+/// Until then the log lacks the leaders and ISRs that the other controller has chosen.
+#[tokio::test(start_paused = true)]
+async fn while_another_controller_is_overruled_no_broker_is_served_before_the_end_of_the_sync() {
+    let mut cluster = Cluster::holding(&MetadataImage::empty());
+    cluster.migrated().await;
+    let channel = Arc::new(Channel::default());
+    cluster.channel = Some(Arc::clone(&channel));
+    cluster.options.overrule_zk_governed = true;
+    cluster.watch_reports(broker(4));
+    cluster.calls.syncing.send_replace(false);
+    let (handle, task) = cluster.start(Service::Served);
+    cluster.log.elect(CONTROLLER);
+    reach(&handle, |status| status.state == State::SyncKRaftToZk).await;
+    handle.broker_registers(asks(4)).expect("it may");
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    assert_eq!(handle.watch().borrow().authority, Authority::InDoubt);
+    assert_eq!(cluster.log.image().cluster().broker(NodeId(4)), None);
+
+    cluster.calls.syncing.send_replace(true);
+    reach(&handle, |status| status.authority == Authority::Assumed && status.state == State::DualWrite).await;
+    reach(&handle, |_| cluster.log.image().cluster().broker(NodeId(4)).is_some()).await;
+    assert!(cluster.log.image().producer_id() >= Some(ProducerId(1_000_000)));
     end(handle, task).await;
 }
 

@@ -13,6 +13,7 @@ use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::LogExtent;
+use metadata_core::leadership::ZkWatermark;
 use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog, RECORDS_PER_BATCH_MAX};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{BeginTransactionRecord, EndTransactionRecord, VersionedRecord, ZkMigrationState};
@@ -84,6 +85,7 @@ pub struct KraftLog {
     pub(crate) resigning: watch::Sender<Option<u64>>,
     pub(crate) changes: MemberChanges,
     pub(crate) held: watch::Sender<Option<Offset>>,
+    pub(crate) watermark: watch::Sender<Option<ZkWatermark>>,
     pub(crate) peers: Option<Peers>,
     pub(crate) attendant: Attendant,
     pub(crate) tasks: Vec<Attended>,
@@ -200,6 +202,12 @@ impl KraftLog {
     /// on this member or received from the leader.
     pub fn held(&self) -> Option<Offset> {
         *self.held.borrow()
+    }
+
+    /// The most that ZooKeeper has confirmed to any leader of this log, as far as this member knows. The leader's store
+    /// raises it. It reaches the other members within about a second, and their disks a second later.
+    pub fn zookeeper_watermark(&self) -> watch::Sender<Option<ZkWatermark>> {
+        self.watermark.clone()
     }
 
     /// The options with which the log was opened.

@@ -69,6 +69,7 @@ mod quorum;
 mod raftlog;
 mod sealed;
 mod sidecar;
+mod watermark;
 
 pub use attended::Attended;
 pub use kraft_log::{KraftLog, Recovery};

@@ -9,6 +9,7 @@ use std::time::Duration;
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset};
 use metadata_core::image::MetadataImage;
+use metadata_core::leadership::ZkWatermark;
 use metadata_core::log::LeaderAndEpoch;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -48,6 +49,7 @@ use crate::quorum::types::{MemberAddress, Raft, RaftNodeId, StoredMembership, ra
 use crate::quorum::view::View;
 use crate::raftlog::{self, Opened, RaftLogStore};
 use crate::sidecar::{Sidecar, StoredSnapshot};
+use crate::watermark;
 
 /// The size at which a segment of Raft's log is closed.
 const RAFT_SEGMENT_BYTES: u64 = 64 << 20;
@@ -89,6 +91,7 @@ struct Meeting {
 /// The content of the directory, verified and repaired.
 struct RecoveredDirectory {
     layout: Layout,
+    watermark: Option<ZkWatermark>,
     directory_id: DirectoryId,
     lock: Arc<DirectoryLock>,
     raft_log: Opened,
@@ -214,7 +217,8 @@ fn find(disk: &Disk, options: &KraftLogOptions) -> Result<RecoveredDirectory> {
             drawn
         }
     };
-    Ok(RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery })
+    let watermark = watermark::read(&layout.raft())?;
+    Ok(RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery, watermark })
 }
 
 /// Kafka refuses the directory of another topic, so we must not write to one.
@@ -421,7 +425,8 @@ async fn start(
     listener: Option<(TcpListener, Security)>,
     found: RecoveredDirectory,
 ) -> Result<(KraftLog, bool)> {
-    let RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery } = found;
+    let RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery, watermark } =
+        found;
     let own = raft_id(options.node_id);
     let health = Health::new();
     let segments = log.segments();
@@ -449,6 +454,8 @@ async fn start(
     let durable = watch::Sender::new(sidecar.applied.map(|applied| applied.index));
     let raft_log = raft_log.purging_behind(durable.subscribe());
     let held = watch::Sender::new(sidecar.hold.map(Offset));
+    let watermark = watch::Sender::new(watermark);
+    let persisting = watermark::persist(disk.clone(), layout.raft(), Arc::clone(&lock), watermark.subscribe());
     let state = StateMachine::new(sidecar, log, images, raft_log.table());
     let view = watch::Sender::new(View::default());
     let view_receiver = view.subscribe();
@@ -535,6 +542,7 @@ async fn start(
     let attendant = Attendant { health: health.clone(), raft: raft.clone() };
     let mut tasks = vec![
         attendant.attend("following who leads", leading.run()),
+        attendant.attend("saving ZooKeeper's position", persisting),
         attendant.attend("spacing elections", back_off(raft.clone(), election_timeout)),
     ];
     if let Some(cache) = cache.clone() {
@@ -548,6 +556,7 @@ async fn start(
             view: view_receiver.clone(),
             leadership: leadership_receiver.clone(),
             held: held.clone(),
+            watermark: watermark.clone(),
             machine: machine.clone(),
         });
         let (raft, roster_there) = (raft.clone(), Arc::clone(&roster));
@@ -578,6 +587,7 @@ async fn start(
         resigning,
         changes,
         held,
+        watermark,
         peers,
         attendant,
         tasks,

@@ -162,6 +162,7 @@ fn is_written(path: &str) -> bool {
         Place::Container => !NOT_WRITTEN.contains(&path),
         // Either it disappears with its session, or controllers only read it.
         Place::Controller
+        | Place::ControllerGuard
         | Place::ClusterId
         | Place::BrokerId(_)
         | Place::ConfigChange

@@ -44,6 +44,7 @@ mod give_back;
 pub mod import;
 pub mod project;
 mod read;
+mod restored;
 mod store;
 #[cfg(feature = "testkit")]
 pub mod testkit;
@@ -53,5 +54,6 @@ pub mod znode;
 
 pub use broker_ids::ZkBrokerIds;
 pub use read::{ReadCounters, ReadTotals};
+pub use restored::RESTORED;
 pub use store::{ZkStore, ZkStoreOptions};
 pub use tool_requests::ToolRequest;

@@ -11,11 +11,11 @@ use metadata_core::brokers::{AssignedReplicas, AssignedTopic, AssignedTopics};
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Position, TimestampMs, TopicId};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::{AfterClaim, Expected, Fence, KraftLeadership, Leadership};
+use metadata_core::leadership::{AfterClaim, Expected, Fence, KraftLeadership, Leadership, ZkWatermark};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::projection::{Comparison, Projection};
 use metadata_core::store::{Capability, Claimed, MetadataStore, RecordSink, StoreWriter, Survey, Unrepresentable};
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::{Mutex, Notify, watch};
 
 use crate::broker_ids::ZkBrokerIds;
 use crate::chain::claim::{Claimant, HeldClaim, claim, position, survey};
@@ -25,6 +25,7 @@ use crate::error::connect_error;
 use crate::import::{ImportContext, Imported, Importer, Problem, TopicConfigCheck};
 use crate::project::Settings;
 use crate::read::{BulkReader, ReadCounters, ReadTotals, assigned_replicas, assigned_topics, load};
+use crate::restored::RestoreFlags;
 use crate::verify;
 use crate::znode::password::PasswordSecret;
 
@@ -63,6 +64,9 @@ pub struct ZkStoreOptions {
     pub deletions_share_max: f64,
     /// Returns the current time. It only matters for the age of change notifications.
     pub now: fn() -> TimestampMs,
+    /// The most that ZooKeeper has confirmed. The store raises it, and compares ZooKeeper with it at each claim. To
+    /// notice a restore from a backup after an election or a restart, share it with the quorum and keep it.
+    pub watermark: watch::Sender<Option<ZkWatermark>>,
 }
 
 impl ZkStoreOptions {
@@ -87,6 +91,7 @@ impl ZkStoreOptions {
             request_size_max: REQUEST_SIZE_MAX_DEFAULT,
             deletions_share_max: 0.2,
             now: system_time,
+            watermark: watch::Sender::new(None),
         }
     }
 }
@@ -120,6 +125,7 @@ pub struct ZkStore {
     imported: std::sync::Mutex<Option<Imported>>,
     /// Whether the store was loaded since the last claim.
     loaded: Arc<AtomicBool>,
+    restore: Arc<RestoreFlags>,
 }
 
 impl ZkStore {
@@ -136,6 +142,7 @@ impl ZkStore {
             waiting: Mutex::new(None),
             imported: std::sync::Mutex::new(None),
             loaded: Arc::default(),
+            restore: Arc::default(),
         }
     }
 
@@ -164,6 +171,17 @@ impl ZkStore {
     /// with the reason and the remedy. It stays as it is in ZooKeeper, and is listed here for as long as it exists.
     pub fn held_back(&self) -> Vec<Problem> {
         self.held_back.lock().map(|told| told.clone()).unwrap_or_default()
+    }
+
+    /// Whether the last writer of this store knows that ZooKeeper went back in time ([`RESTORED`](crate::RESTORED)).
+    pub fn is_restored(&self) -> bool {
+        self.restore.is_restored.load(Ordering::Relaxed)
+    }
+
+    /// If ZooKeeper went back in time, lets the next full sync replace all settings there with those of its image. What
+    /// brokers have changed since the restore is lost then.
+    pub fn request_repair_after_restore(&self) {
+        self.restore.is_repair_requested.store(self.is_restored(), Ordering::Relaxed);
     }
 
     /// Returns which of these znodes contain settings that differ from `image`. While brokers write settings, a
@@ -205,6 +223,7 @@ impl ZkStore {
             voters: self.options.quorum.voters(),
             secure: self.options.secure,
             settings: self.options.settings(),
+            watermark: self.options.watermark.clone(),
         }
     }
 
@@ -271,8 +290,8 @@ impl MetadataStore for ZkStore {
             batch_end: held.chain().and_then(|chain| chain.batch_end),
             next: held.next,
         };
-        *self.waiting.lock().await =
-            Some(Waiting { session, claimant, expected: expected.clone().without_overruling(), held });
+        self.restore.publish(held.chain().is_some_and(|chain| chain.restored));
+        *self.waiting.lock().await = Some(Waiting { session, claimant, expected: expected.clone(), held });
         Ok(claimed)
     }
 
@@ -308,11 +327,13 @@ impl MetadataStore for ZkStore {
             left_out: Arc::clone(&self.left_out),
             held_back: Arc::clone(&self.held_back),
             loaded: Arc::clone(&self.loaded),
+            overrules: matches!(waiting.expected, Expected::LogOverruling(_)),
+            restore: Arc::clone(&self.restore),
             shared: noticed.clone(),
             now: self.options.now,
         };
-        let commands =
-            start(Arc::clone(&self.connector), waiting.session, waiting.claimant, waiting.expected, held, options);
+        let expected = waiting.expected.without_overruling();
+        let commands = start(Arc::clone(&self.connector), waiting.session, waiting.claimant, expected, held, options);
         Ok(Box::new(ChainWriter::new(commands, BATCHES_IN_FLIGHT_MAX, noticed)))
     }
 }

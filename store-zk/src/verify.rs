@@ -6,7 +6,7 @@ use std::sync::Arc;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
-use metadata_core::projection::Comparison;
+use metadata_core::projection::{Comparison, Difference};
 
 use crate::chain::claim::{Observed, observe};
 use crate::chain::{actual_znodes, entities, settings_of, without_held_back};
@@ -19,7 +19,7 @@ use crate::read::{BulkReader, ReadCounters};
 use crate::store::ZkStoreOptions;
 use crate::tool_requests::{ToolRequest, admin_requests};
 use crate::znode::Znode;
-use crate::znode::path::{self, Place, ROOTS};
+use crate::znode::path::{self, Family, Place, ROOTS};
 
 /// How many entities are compared together, which limits how much of the tree is in memory at a time.
 const ENTITIES_PER_CHUNK: usize = 200;
@@ -79,6 +79,14 @@ pub(crate) async fn compare(
     let (mut comparison, warning) = comparer.finish();
     if let Some(warning) = warning {
         tracing::warn!("{warning}");
+    }
+    if observed.is_marked_restored() {
+        // It counts even if no setting differs, so that the operator learns of it before the migration is finalized.
+        comparison.families.entry(Family::Migration.to_string()).or_default().divergent += 1;
+        comparison.differences.truncate(differences_max.saturating_sub(1));
+        let (oracle, candidate) = ("what ZooKeeper has confirmed", "less: ZooKeeper went back in time");
+        let (oracle, candidate) = (Some(oracle.to_owned()), Some(candidate.to_owned()));
+        comparison.differences.push(Difference { entity: path::MIGRATION.to_owned(), oracle, candidate });
     }
     comparison.differences.sort_by(|one, other| one.entity.cmp(&other.entity));
     comparison.ignored_requests = admin_requests(&reader).await?.iter().map(ToolRequest::path).collect();

@@ -1,12 +1,14 @@
 //! The few figures that monitoring polls again and again.
 
 use metadata_core::log::MetadataLog as _;
-use migration::State;
+use migration::{Authority, State};
 use serde::{Deserialize, Serialize};
 
 use crate::process::Controller;
 use crate::quorum::why_nobody_leads;
 use crate::report::served::ServedReport;
+
+const IN_DOUBT: &str = "another controller may be active in ZooKeeper, so no broker is served until that is settled";
 
 /// The health of a controller, in figures that cost the same however large the cluster is. A status contains more, but
 /// needs a look through the whole image.
@@ -39,8 +41,10 @@ impl Controller {
         let served = self.served();
         let watch = self.watch();
         let status = watch.borrow();
+        let inactive = self.why_sealed().or_else(|| why_nobody_leads(&quorum));
+        let in_doubt = || (status.authority == Authority::InDoubt).then(|| IN_DOUBT.to_owned());
         HealthReport {
-            unfit: self.why_sealed().or_else(|| why_nobody_leads(&quorum)).or_else(|| {
+            unfit: inactive.or_else(in_doubt).or_else(|| self.restore_warning(&status)).or_else(|| {
                 // During the copy and the first requests to the brokers the migration is still at work, so a lack is
                 // not a fault.
                 let written = status.state == State::DualWrite;

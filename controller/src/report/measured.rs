@@ -223,6 +223,10 @@ impl StoreWriter for MeasuredWriter {
         Ok(report)
     }
 
+    async fn prepare_finalization(&mut self) -> Result<()> {
+        self.inner.prepare_finalization().await
+    }
+
     fn shared_settings(&mut self) -> Option<&mut dyn SharedSettings> {
         self.inner.shared_settings()
     }

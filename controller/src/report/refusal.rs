@@ -28,11 +28,19 @@ pub fn why_it_stopped(status: &Status) -> Option<Failure> {
         (State::ZkGoverned, _) => Some(
             Failure::blocked("another controller has been active in ZooKeeper since this log was last written to it")
                 .whys(reasons)
+                .why(
+                    "messages are at stake: brokers in ZooKeeper mode follow that controller, while brokers in KRaft \
+                     mode keep the leaders that they knew. Restart no broker until this is settled",
+                )
                 .next(
-                    "find out what was changed in ZooKeeper, and decide which side is right; to begin again from \
-                     ZooKeeper, stop every controller of this log, delete /migration, and /controller if it names one \
-                     of them, and use a new data directory; to discard what was changed in ZooKeeper, run `migrate \
-                     --overrule-zk-governed`",
+                    "to go on with the migration, stop all controllers and start all of them with \
+                     --overrule-zk-governed: the log takes over ZooKeeper's leaders, ISRs and new topics before any \
+                     broker is served. See \"If /controller was deleted\" in docs/claim.md",
+                )
+                .next(
+                    "if no broker runs in KRaft mode, you can stay with ZooKeeper instead: stop all controllers, delete \
+                     /migration, and `deleteall /controller` if it names one of them; a new migration needs new data \
+                     directories",
                 ),
         ),
         // A quorum of one has no other controller to wait for.

@@ -37,6 +37,7 @@ use self::order::{Claim, Shared, Work};
 use self::registry::{Registering, Registry, registered};
 use self::telling::{Telling, told};
 use self::watched::{Voters, Watched, next_brokers, next_voters};
+use crate::authority::Authority;
 use crate::driver::{Answer, Decision, Driver, Effect, Event, MarkerFinding, Order, PeerFlags, State};
 use crate::dual_write::{Acknowledged, DualWriteProgress, FinalizeRequest, Request};
 use crate::finalization::{Finalization, FinalizeOptions, blockers, not_dual_writing};
@@ -78,6 +79,7 @@ pub struct Migration {
     shared: Shared,
     options: MigrationOptions,
     driver: Driver,
+    authority: Authority,
     claim: Claim,
     presence: Presence,
     registering: Option<Registering>,
@@ -168,6 +170,7 @@ impl Migration {
             },
             options,
             driver: Driver::default(),
+            authority: Authority::default(),
             claim: Claim::default(),
             presence: Presence::new(),
             registering: None,
@@ -281,7 +284,22 @@ impl Migration {
                 telling.stop();
             }
             let running = self.registering.take();
-            self.registering = Registering::kept(running, &log, &self.driver, &self.shared.registry);
+            if self.authority() != Authority::InDoubt {
+                self.registering = Registering::kept(running, &log, &self.driver, &self.shared.registry);
+            }
+        }
+    }
+
+    /// Whether brokers may be served. While overruling they may not, because elections would be based on leaders and
+    /// ISRs that the other controller has changed since.
+    fn authority(&self) -> Authority {
+        if self.shared.log.image().zk_migration_state() != ZkMigrationState::Migration {
+            return Authority::Assumed;
+        }
+        if self.driver.leadership.is_some() && self.shared.is_overruling() {
+            Authority::InDoubt
+        } else {
+            self.authority
         }
     }
 
@@ -327,6 +345,7 @@ impl Migration {
 
     fn take(&mut self, answer: Answer, under_way: &mut Option<UnderWay>) {
         if self.driver.is_current(&answer) {
+            self.authority = self.authority.after(&answer.event);
             self.note(&answer.event);
         }
         for order in self.step(answer) {
@@ -572,7 +591,9 @@ impl Migration {
             since: self.waiting_since.unwrap_or(self.since),
             next_attempt,
         });
+        let authority = self.authority();
         self.status.send_modify(|status| {
+            status.authority = authority;
             status.state = self.driver.state;
             status.since = self.since;
             status.decision = self.driver.decision;
@@ -613,6 +634,7 @@ impl Migration {
             Effect::Rehearse => shared.rehearse(claim, leadership, options),
             Effect::Claim => shared.claim(leadership),
             Effect::Copy => shared.copy(claim, leadership),
+            Effect::Sync if shared.is_overruling() => shared.overrule(claim, leadership),
             Effect::Sync => {
                 let telling = self.telling.clone().zip(self.driver.claimed);
                 Box::pin(async move {

@@ -68,7 +68,7 @@ pub(super) struct Shared {
     pub(super) acknowledged: Acknowledged,
     /// Requests for the turn to change settings. The running dual writer serves them.
     pub(super) turns: Arc<Mutex<mpsc::Receiver<TurnRequest>>>,
-    /// The operator's permission to leave ZK_GOVERNED, until a claim has used it.
+    /// The operator's permission to leave ZK_GOVERNED, until the log has what the other controller wrote.
     pub(super) overrules: Arc<AtomicBool>,
     /// Whether an operator requested a full sync, until one has been done.
     pub(super) mends: Arc<watch::Sender<bool>>,
@@ -151,11 +151,13 @@ impl Shared {
         if newest > leadership.epoch { Err(led_by_another(newest, leadership.epoch)) } else { Ok(image) }
     }
 
+    pub(super) fn is_overruling(&self) -> bool {
+        self.overrules.load(Ordering::Relaxed)
+    }
+
     fn expected(&self) -> Expected {
         match self.log.image().zk_migration_state() {
-            ZkMigrationState::Migration if self.overrules.load(Ordering::Relaxed) => {
-                Expected::LogOverruling(self.log.extent())
-            }
+            ZkMigrationState::Migration if self.is_overruling() => Expected::LogOverruling(self.log.extent()),
             ZkMigrationState::Migration => Expected::Log(self.log.extent()),
             _ => Expected::Nothing,
         }
@@ -237,9 +239,6 @@ impl Shared {
         check_capability(&self.zookeeper.capability())?;
         let mut claimed = self.zookeeper.claim(&leadership, &expected).await?;
         check_next(&expected, claimed.next)?;
-        if matches!(expected, Expected::LogOverruling(_)) {
-            self.overrules.store(false, Ordering::Relaxed);
-        }
         let mut image = None;
         if claimed.next == AfterClaim::Resume && *self.mends.borrow() {
             (claimed.next, claimed.batch_end) = (AfterClaim::FullSync, None);
@@ -312,9 +311,24 @@ impl Shared {
         })
     }
 
+    /// The sync that follows a claim with the operator's permission. Brokers are sent nothing before its end, and the
+    /// permission lasts until then, because the log still lacks what the other controller has changed.
+    pub(super) fn overrule(self, claim: Claim, leadership: KraftLeadership) -> Work {
+        Box::pin(async move {
+            let (event, claim) = self.clone().sync(claim, leadership).await;
+            if matches!(event, Event::Synced(_)) {
+                if let Err(error) = self.leave_out_producer_ids(leadership).await {
+                    return (Event::Failed(error), claim);
+                }
+                self.overrules.store(false, Ordering::Relaxed);
+            }
+            (event, claim)
+        })
+    }
+
     /// Writes into the log what ZooKeeper has and `image` lacks. Records about brokers and partitions are written all
-    /// the time, and don't affect this. If anything else was written since the image, the next sync finds the rest
-    /// again.
+    /// the time, and only affect this if it is about partitions. If anything else was written since the image, the next
+    /// sync finds the rest again.
     async fn take_over(
         &self,
         ahead: Vec<VersionedRecord>,
@@ -323,7 +337,11 @@ impl Shared {
     ) -> Result<()> {
         let mut end = image.position().end_offset;
         let has_ids = ahead.iter().any(|record| matches!(record.record, MetadataRecord::ProducerIds(_)));
+        let has_partitions = ahead.iter().any(|record| matches!(record.record, MetadataRecord::Partition(_)));
         let speaks_of_others = |record: &VersionedRecord| {
+            if matches!(record.record, MetadataRecord::PartitionChange(_)) {
+                return !has_partitions;
+            }
             shared::is_of_brokers_or_leaders(record)
                 || !has_ids && matches!(record.record, MetadataRecord::ProducerIds(_))
         };

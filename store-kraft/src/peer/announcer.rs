@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use metadata_core::controllers::{Announcer, ControllerAnnouncement, Controllers, Taken};
 use metadata_core::error::{Outcome, Result};
 use metadata_core::id::{NodeId, Offset};
+use metadata_core::leadership::ZkWatermark;
 use metadata_core::log::LeaderAndEpoch;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -21,6 +22,7 @@ use crate::quorum::machine::Machine;
 use crate::quorum::members::Members;
 use crate::quorum::types::MemberAddress;
 use crate::quorum::view::View;
+use crate::watermark;
 
 /// How often each controller sends its announcement to all others.
 const EVERY: Duration = Duration::from_secs(1);
@@ -75,6 +77,7 @@ pub(crate) struct Announcing {
     pub(crate) leadership: watch::Receiver<LeaderAndEpoch>,
     /// The offset from which this member keeps the log.
     pub(crate) held: watch::Sender<Option<Offset>>,
+    pub(crate) watermark: watch::Sender<Option<ZkWatermark>>,
     pub(crate) machine: Machine,
 }
 
@@ -84,7 +87,9 @@ impl Announcing {
         let active = self.leadership.borrow().active;
         let hold = self.held.borrow().filter(|_| active);
         let taken = self.announcement.taken_before().filter(|_| active);
-        Announced::new(&self.announcement.now(), position, hold, taken)
+        let mut announced = Announced::new(&self.announcement.now(), position, hold, taken);
+        announced.watermark = self.watermark.borrow().map(watermark::to_stored);
+        announced
     }
 
     /// Keeps as much of the log as the leader does. If this member becomes the leader, it can then continue where
@@ -94,6 +99,9 @@ impl Announcing {
         if let Some(hold) = announced.hold.filter(|hold| leads && *hold >= 0).map(Offset) {
             self.held.send_replace(Some(hold));
             self.machine.hold(hold);
+        }
+        if let Some(heard) = announced.watermark.map(watermark::from_stored) {
+            self.watermark.send_if_modified(|known| heard.raise(known));
         }
         if let Some(taken) = announced.taken().filter(|_| leads) {
             self.announcement.brokers_have_taken(taken);

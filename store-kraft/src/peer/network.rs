@@ -140,12 +140,12 @@ impl RaftNetwork<RaftTypes> for Member {
         let answer = exchange.as_mut().await;
         let answer = answer.map(|answer| match answer {
             Answer::Append(answer) => Ok(pending.answer(answer.into(), &request)),
-            other => Err(other),
+            other => Err(Box::new(other)),
         });
         self.pending = None;
         match answer.map_err(|error| failure(&error))? {
             Ok(answer) => Ok(answer),
-            Err(other) => Err(mismatch(other, &self.address)),
+            Err(other) => Err(mismatch(*other, &self.address)),
         }
     }
 

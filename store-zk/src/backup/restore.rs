@@ -5,7 +5,7 @@
 //!
 //! | znode | exists | missing |
 //! | --- | --- | --- |
-//! | of a session, a notification, a request to the controller, `/migration` | left | left |
+//! | of a session, a notification, a request to the controller, `/controller`, `/migration` | left | left |
 //! | the mark of a topic that is being deleted | left | created, unless the topic exists |
 //! | `/controller_epoch` | set if it is lower | created |
 //! | a partition, its state | left; set if its topic is replaced by one with another id | created if the existing topic has this partition on these brokers |
@@ -152,7 +152,8 @@ impl Both<'_> {
                 Place::PendingDeletion(topic) => self.present.znodes.contains_key(&path::topic(topic)),
                 _ => false,
             },
-            _ => kept.ephemeral,
+            // A KRaft controller's registration is permanent, and would keep the brokers from electing one.
+            _ => kept.ephemeral || place == Place::Controller,
         };
         if is_over {
             return Step::Leave(LeftBecause::ItIsOver);
@@ -173,7 +174,7 @@ impl Both<'_> {
             };
         };
         let (is_set, why) = match place {
-            Place::Controller | Place::ControllerEpoch => {
+            Place::ControllerEpoch => {
                 (decode_epoch(&present.data).ok() < decode_epoch(&kept.data).ok(), LeftBecause::ItMustNotGoBack)
             }
             Place::PartitionState(topic, _) => (self.becomes_another(topic), LeftBecause::ItMustNotGoBack),

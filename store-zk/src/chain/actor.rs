@@ -8,7 +8,7 @@ use fencing::SyncState;
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::id::{Position, TimestampMs, ZkVersion};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::{AfterClaim, Expected, LogExtent, ZkClaim};
+use metadata_core::leadership::{AfterClaim, Expected, LogExtent, ZkClaim, ZkWatermark};
 use metadata_core::store::{MetadataBatch, Unrepresentable};
 use tokio::sync::{Notify, OwnedSemaphorePermit, mpsc, oneshot};
 
@@ -24,6 +24,7 @@ use crate::client::{ZkConnector, ZkSession};
 use crate::import::{ImportContext, Problem};
 use crate::project::{Entity, ProjectionContext, project};
 use crate::read::{BulkReader, ReadCounters};
+use crate::restored::RestoreFlags;
 use crate::znode::marker::{ChainState, Marker};
 use crate::znode::password::PasswordSecret;
 
@@ -43,6 +44,9 @@ pub(crate) struct ActorOptions {
     pub(crate) held_back: Arc<Mutex<Vec<Problem>>>,
     /// Whether ZooKeeper was loaded since the claim that was made in order to copy it.
     pub(crate) loaded: Arc<AtomicBool>,
+    /// Whether the claim overruled another controller, whose partitions the log has to take over.
+    pub(crate) overrules: bool,
+    pub(crate) restore: Arc<RestoreFlags>,
     /// Signals that brokers may have written settings, if ZooKeeper decides the settings.
     pub(crate) shared: Option<Arc<Notify>>,
     /// Returns the current time.
@@ -156,6 +160,7 @@ impl Actor {
         let mut sweep = tokio::time::interval_at(tokio::time::Instant::now() + SWEEP_EVERY, SWEEP_EVERY);
         sweep.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
+            self.publish();
             self.issue().await;
             tokio::select! {
                 biased;
@@ -171,6 +176,20 @@ impl Actor {
         self.settle_all().await;
     }
 
+    /// Publishes what ZooKeeper has confirmed.
+    fn publish(&self) {
+        let end_offset = self.window.confirmed().marker.position.end_offset;
+        self.claimant.watermark.send_if_modified(|known| ZkWatermark { epoch: self.zk.epoch, end_offset }.raise(known));
+        if self.stopped.is_none() {
+            self.options.restore.publish(self.is_restored());
+        }
+    }
+
+    /// Whether ZooKeeper went back in time, so that its settings must not be taken over.
+    pub(super) fn is_restored(&self) -> bool {
+        self.chain().is_some_and(|chain| chain.restored)
+    }
+
     async fn command(&mut self, command: Command) {
         match command {
             Command::Submit { batch, permit, answer } => self.submit(*batch, permit, answer),
@@ -181,6 +200,11 @@ impl Actor {
             Command::FullSync { image, answer } => {
                 self.settle_all().await;
                 let result = self.full_sync(&image).await;
+                self.publish();
+                let _ = answer.send(result);
+            }
+            Command::RemoveGuard { answer } => {
+                let result = self.remove_guard().await;
                 let _ = answer.send(result);
             }
             Command::Lacking { image, everything, answer } => {
@@ -386,6 +410,7 @@ impl Actor {
                 next_op,
                 notify,
                 projection: self.claimant.settings.projection_version(),
+                restored: self.is_restored(),
             }),
         }
     }
@@ -411,7 +436,7 @@ impl Actor {
         }
     }
 
-    async fn barrier(&mut self) -> Result<Position> {
+    pub(super) async fn barrier(&mut self) -> Result<Position> {
         loop {
             self.settle_all().await;
             if let Some(stop) = &self.stopped {
@@ -501,6 +526,7 @@ impl Actor {
     pub(super) fn finished_sync(&mut self) {
         self.next = AfterClaim::Resume;
         self.refusing = false;
+        self.options.overrules = false;
         // A batch that a predecessor had begun no longer counts: the next batch starts at its first op.
         let producer_ids = self.producer_ids;
         self.rewind();

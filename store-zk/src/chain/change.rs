@@ -132,7 +132,7 @@ impl Actor {
         }
         let found = self.reader().nodes(paths.clone()).await?;
         let found: Found = paths.into_iter().zip(found).collect();
-        if !*sent {
+        if !*sent && !self.is_restored() {
             let lacking = self.lacking_there(before, edits, &found);
             if !lacking.is_empty() {
                 return Ok(Round::Lacking(lacking));

@@ -10,12 +10,15 @@ use fencing::{
 };
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Position, TimestampMs, ZkControllerEpoch, ZkVersion};
-use metadata_core::leadership::{AfterClaim, Expected, KraftLeadership, ZkClaim};
+use metadata_core::leadership::{AfterClaim, Expected, KraftLeadership, ZkClaim, ZkWatermark};
 use metadata_core::store::Survey;
+use tokio::sync::watch;
 
+use super::guard;
 use crate::client::{NodeData, OpResult, ReadOutcome, ZkCode, ZkError, ZkOp, ZkRead, ZkSession};
 use crate::error::{malformed, zk_error};
 use crate::project::Settings;
+use crate::restored::went_back;
 use crate::znode::controller::{ControllerZnode, decode_epoch, encode_epoch};
 use crate::znode::marker::{ChainState, Marker};
 use crate::znode::{Malformed, path};
@@ -34,6 +37,8 @@ pub(crate) struct Claimant {
     pub(crate) secure: bool,
     /// Who decides the settings in ZooKeeper, from the copy on. If ZooKeeper does, brokers take us for one of them.
     pub(crate) settings: Settings,
+    /// The most that ZooKeeper has confirmed to this quorum.
+    pub(crate) watermark: watch::Sender<Option<ZkWatermark>>,
 }
 
 impl Claimant {
@@ -83,14 +88,21 @@ pub(crate) async fn claim(
     // Before the first claim there is no version to check, so `sync` is the barrier.
     session.sync(path::CONTROLLER_EPOCH).await.map_err(|error| zk_error("sync before the claim", error))?;
     for _ in 0..ROUNDS_MAX {
+        // Read first, because another leader may raise it at any time, and then ZooKeeper would seem to be behind it.
+        let confirmed = *claimant.watermark.borrow();
         let facts = observe(session).await?;
         let (mut plan, claimant) = claimant.decide(&facts, expected)?;
         if let (MarkerStep::Create, Some(version)) = (plan.marker, facts.empty_marker) {
             plan.marker = MarkerStep::Set(version);
         }
         let present = facts.marker.as_ref().map(|(marker, _)| marker);
-        let marker = claimed_marker(&claimant, &plan, present, expected);
-        match session.multi(claim_ops(&claimant, &plan, &marker, now)).await {
+        let restored =
+            facts.is_marked_restored() || went_back(confirmed, plan.controller_epoch.epoch, present, expected);
+        // Brokers refuse requests with a lower epoch than they have seen.
+        plan.controller_epoch.epoch =
+            plan.controller_epoch.epoch.max(confirmed.map_or_else(Default::default, |it| it.epoch));
+        let marker = claimed_marker(&claimant, &plan, present, expected, restored);
+        match session.multi(claim_ops(&claimant, &plan, &marker, facts.is_guarded, now)).await {
             Ok(results) => return Ok(held(&claimant, &plan, marker, &results)),
             // Another client wrote between our reads and the multi, or a late multi of ours moved the marker. The table
             // must decide on the present state; simply repeating the multi would be wrong.
@@ -127,6 +139,8 @@ pub(crate) struct Observed {
     /// The version of a `/migration` without data. Kafka's tool for access lists creates such a node (KAFKA-19480).
     /// Because it contains nothing, it is treated as missing, and the log and the other two znodes decide.
     pub(crate) empty_marker: Option<ZkVersion>,
+    /// Whether `/controller` has a child.
+    is_guarded: bool,
 }
 
 /// Reads the three znodes. One that can't be read is an error; it is never treated as missing.
@@ -188,7 +202,13 @@ impl Observed {
             })
             .transpose()?;
         let empty_marker = migration.filter(|node| node.data.is_empty()).map(|node| node.stat.version);
-        Ok(Self { controller_epoch, controller, marker, empty_marker })
+        let is_guarded = nodes.get(path::CONTROLLER).is_some_and(|node| node.stat.num_children > 0);
+        Ok(Self { controller_epoch, controller, marker, empty_marker, is_guarded })
+    }
+
+    /// Whether the marker says that ZooKeeper went back in time.
+    pub(crate) fn is_marked_restored(&self) -> bool {
+        self.marker.as_ref().and_then(|(marker, _)| marker.chain.as_ref()).is_some_and(|chain| chain.restored)
     }
 
     pub(crate) fn judged(&self) -> ZkFacts {
@@ -221,10 +241,16 @@ fn marker_facts(marker: &Marker, zk_version: ZkVersion) -> MarkerFacts {
 
 /// The marker as the claim writes it: the position stays, the version of `/controller_epoch` is updated, and whatever
 /// can't be resumed is marked as such.
-fn claimed_marker(claimant: &Claimant, plan: &ClaimPlan, present: Option<&Marker>, expected: &Expected) -> Marker {
+fn claimed_marker(
+    claimant: &Claimant,
+    plan: &ClaimPlan,
+    present: Option<&Marker>,
+    expected: &Expected,
+    restored: bool,
+) -> Marker {
     let chain = present.and_then(|marker| marker.chain.as_ref());
     let resumed = chain.filter(|_| plan.next == AfterClaim::Resume);
-    let was_copied = chain.is_some_and(|chain| chain.sync == SyncState::Copied);
+    let was_copied = !restored && chain.is_some_and(|chain| chain.sync == SyncState::Copied);
     Marker {
         controller: Some(claimant.leadership.id),
         controller_epoch: Some(claimant.leadership.epoch),
@@ -243,6 +269,7 @@ fn claimed_marker(claimant: &Claimant, plan: &ClaimPlan, present: Option<&Marker
             next_op: resumed.map_or(0, |chain| chain.next_op),
             notify: resumed.is_some_and(|chain| chain.notify),
             projection: claimant.settings.projection_version(),
+            restored,
         }),
     }
 }
@@ -260,7 +287,7 @@ fn claimed_epoch(plan: &ClaimPlan) -> ZkControllerEpoch {
     ZkControllerEpoch(plan.controller_epoch.epoch.0.wrapping_add(1))
 }
 
-fn claim_ops(claimant: &Claimant, plan: &ClaimPlan, marker: &Marker, now: TimestampMs) -> Vec<ZkOp> {
+fn claim_ops(claimant: &Claimant, plan: &ClaimPlan, marker: &Marker, is_guarded: bool, now: TimestampMs) -> Vec<ZkOp> {
     let acl = |path: &str| super::acl_of(path, claimant.secure);
     let ours = ControllerZnode {
         id: claimant.leadership.id,
@@ -268,13 +295,21 @@ fn claim_ops(claimant: &Claimant, plan: &ClaimPlan, marker: &Marker, now: Timest
         kraft_epoch: Some(claimant.leadership.epoch),
         passes_for_broker: claimant.settings == Settings::InZooKeeper,
     };
-    let create = || ZkOp::create(path::CONTROLLER, ours.encode(), acl(path::CONTROLLER));
+    let create =
+        || [ZkOp::create(path::CONTROLLER, ours.encode(), acl(path::CONTROLLER)), guard::create(claimant.secure)];
     let epoch = encode_epoch(claimed_epoch(plan));
     let mut ops = vec![ZkOp::set_data(path::CONTROLLER_EPOCH, epoch, plan.controller_epoch.zk_version)];
     match plan.controller {
-        ControllerStep::Create => ops.push(create()),
-        ControllerStep::Replace(version) => ops.extend([ZkOp::delete(path::CONTROLLER, version), create()]),
-        ControllerStep::Keep(version) => ops.push(ZkOp::check(path::CONTROLLER, version)),
+        ControllerStep::Create => ops.extend(create()),
+        ControllerStep::Replace(version) => {
+            ops.extend(is_guarded.then(guard::delete));
+            ops.push(ZkOp::delete(path::CONTROLLER, version));
+            ops.extend(create());
+        }
+        ControllerStep::Keep(version) => {
+            ops.push(ZkOp::check(path::CONTROLLER, version));
+            ops.extend((!is_guarded).then(|| guard::create(claimant.secure)));
+        }
     }
     ops.push(match plan.marker {
         MarkerStep::Create => ZkOp::create(path::MIGRATION, marker.encode(), acl(path::MIGRATION)),

@@ -10,6 +10,7 @@
 //!   change them; [`edit`]: such a change of one znode; [`difference`]: the difference between two contents;
 //!   [`held_back`]: what the log can't hold.
 //! - [`producer_ids`]: producer ids that other controllers hand out meanwhile.
+//! - [`newer_states`]: leaders and ISRs that another controller has written; [`guard`]: the child of `/controller`.
 //! - [`writer`]: the chain's handle, which implements [`StoreWriter`](metadata_core::store::StoreWriter).
 //!
 //! The rules, and the experiments behind each of them, are in `docs/write-chain.md`.
@@ -21,8 +22,10 @@ mod change;
 pub(crate) mod claim;
 mod difference;
 mod edit;
+mod guard;
 mod held_back;
 mod left_out;
+mod newer_states;
 mod notifications;
 mod producer_ids;
 mod settle;

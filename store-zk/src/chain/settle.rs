@@ -170,8 +170,15 @@ impl Actor {
             Ok(()) => Box::pin(self.full_sync(&image)).await,
             Err(error) => Err(Error::unknown(error.kind(), error.to_string())),
         };
+        let result = result.and_then(|report| match report.ahead.is_empty() {
+            true => Ok(()),
+            // Only the owner of the log can add it, and the marker has not moved.
+            false => {
+                Err(Error::unknown(ErrorKind::Conflict, "ZooKeeper has changes that the log lacks; claim it again"))
+            }
+        });
         match result {
-            Ok(_) => {
+            Ok(()) => {
                 for queued in &mut queue {
                     let end = queued.batch.end();
                     queued.answer(Ok(end));

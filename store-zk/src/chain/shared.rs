@@ -221,6 +221,10 @@ impl Actor {
         let (reader, context, import) = (self.reader(), self.context(true), self.import_context(image));
         let session = Arc::clone(self.window.session());
         let projector = Projector::new(image, &context);
+        if self.is_restored() {
+            // Even a change that a broker has just made is on top of the old content of its znode.
+            return self.made_by_brokers(shared, &session, &reader, image).await;
+        }
         let announced = shared.announced(&session, &reader).await?;
         let everything = announced.is_none();
         let mut records = self.made_by_brokers(shared, &session, &reader, image).await?;

@@ -18,10 +18,12 @@ use metadata_core::store::SyncReport;
 use super::actor::{Actor, Tag};
 use super::batch::{OPS_PER_MULTI_MAX, zk_op};
 use super::held_back::{self, Change};
+use super::newer_states::{Scope, records_to_take_over};
 use super::shared::{expected, only_settings};
 use super::window::Failure;
 use crate::client::{UnknownCause, ZkOp};
-use crate::project::{Entity, EntityKind, PlannedOp, Projector, Settings, plan_sync};
+use crate::import::derived_topic_id;
+use crate::project::{Entity, EntityKind, PlannedOp, Projector, Settings, SyncPlan, plan_sync};
 use crate::read::BulkReader;
 use crate::znode::marker::Marker;
 use crate::znode::topic::TopicZnode;
@@ -125,7 +127,11 @@ impl Actor {
     }
 
     async fn attempt(&mut self, image: &MetadataImage, sync: &mut Progress) -> std::result::Result<(), Trouble> {
-        let context = self.context(self.brokers.get());
+        let mut context = self.context(self.brokers.get());
+        let repairs = self.is_restored() && self.options.restore.is_repair_requested.load(Ordering::Relaxed);
+        if repairs {
+            context.settings = Settings::FromTheLog;
+        }
         let projector = Projector::new(image, &context);
         let reader = self.reader();
         let (mut compared, mut warnings, mut left_out) = (0, Vec::new(), HashSet::new());
@@ -133,7 +139,10 @@ impl Actor {
         let import = self.import_context(image);
         sync.report.unrepresentable = projector.unrepresentable();
 
-        self.check_deletions(&reader, image).await.map_err(|error| self.trouble(error))?;
+        // After overruling, topics that the log lacks are taken over instead.
+        if !self.options.overrules {
+            self.check_deletions(&reader, image).await.map_err(|error| self.trouble(error))?;
+        }
         // From here on the marker says that only another sync can follow.
         self.next = AfterClaim::FullSync;
         let position = self.window.confirmed().marker.position;
@@ -172,6 +181,12 @@ impl Actor {
                         }
                     }
                     let plan = plan_sync(&projector, entity, &actual);
+                    let newer = self.newer_partitions(entity, &plan, &actual, image).map_err(Trouble::Stop)?;
+                    if !newer.is_empty() {
+                        tracing::warn!(%entity, "another controller has changed it in ZooKeeper: adding that to the log");
+                        ahead.extend(newer);
+                        continue;
+                    }
                     compared += plan.compared;
                     warnings.extend(plan.warnings);
                     sync.report.unrepresentable.extend(plan.unrepresentable);
@@ -202,7 +217,10 @@ impl Actor {
         self.left_out = left_out;
         self.tell_left_out();
         if ahead.is_empty() {
-            let done = self.marker(self.sync_state(), image.position(), None, 0, false);
+            let mut done = self.marker(self.sync_state(), image.position(), None, 0, false);
+            if let Some(chain) = done.chain.as_mut().filter(|_| repairs) {
+                chain.restored = false;
+            }
             // From here on the log hands out producer ids, so none may have been handed out since the comparison.
             let unchanged = self.producer_ids.map(|version| ZkOp::check(path::PRODUCER_IDS, version));
             self.write_multi(done, unchanged.into_iter().collect(), sync).await?;
@@ -210,6 +228,33 @@ impl Actor {
         self.flush().await?;
         (sync.report.compared, sync.report.warnings, sync.report.ahead) = (compared, warnings, ahead);
         Ok(())
+    }
+
+    /// What the log must take over of an entity before its `plan` may be carried out.
+    fn newer_partitions(
+        &self,
+        entity: &Entity,
+        plan: &SyncPlan,
+        actual: &BTreeMap<String, Znode>,
+        image: &MetadataImage,
+    ) -> Result<Vec<VersionedRecord>> {
+        let overrules = self.options.overrules;
+        let Entity::Topic(name) = entity else { return Ok(Vec::new()) };
+        if !plan.has_newer_state && (!overrules || plan.ops.is_empty()) {
+            return Ok(Vec::new());
+        }
+        let scope =
+            if overrules { Scope::Overruling { is_restored: self.is_restored() } } else { Scope::HigherLeaderEpochs };
+        let spare_id = derived_topic_id(&format!("{} at {}", self.claimant.quorum.cluster_id, image.position()), name);
+        match records_to_take_over(name, actual, image, &self.import_context(image), scope, spare_id) {
+            Ok(records) => Ok(records),
+            // The plan leaves the newer state alone, warns of it, and repairs the rest, so the next sync can import it.
+            Err(_) if !overrules => Ok(Vec::new()),
+            Err(error) => Err(Error::not_applied(
+                ErrorKind::Invalid,
+                format!("the leaders that {entity} has in ZooKeeper can't be taken over: {error}"),
+            )),
+        }
     }
 
     /// If a read failed together with its session, another attempt makes sense.

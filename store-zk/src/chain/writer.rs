@@ -24,6 +24,9 @@ pub(crate) enum Command {
         image: Box<MetadataImage>,
         answer: oneshot::Sender<Result<SyncReport>>,
     },
+    RemoveGuard {
+        answer: oneshot::Sender<Result<()>>,
+    },
     Lacking {
         image: Box<MetadataImage>,
         everything: bool,
@@ -96,6 +99,12 @@ impl StoreWriter for ChainWriter {
         let (answer, answered) = oneshot::channel();
         let command = Command::FullSync { image: Box::new(image.clone()), answer };
         self.commands.send(command).map_err(|_| ended())?;
+        answered.await.unwrap_or_else(|_| Err(ended()))
+    }
+
+    async fn prepare_finalization(&mut self) -> Result<()> {
+        let (answer, answered) = oneshot::channel();
+        self.commands.send(Command::RemoveGuard { answer }).map_err(|_| ended())?;
         answered.await.unwrap_or_else(|_| Err(ended()))
     }
 

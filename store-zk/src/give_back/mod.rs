@@ -2,9 +2,9 @@
 //! is allowed; this module reads the facts and writes the result in one multi.
 //!
 //! The multi sets `/controller_epoch` at the version that was read, deletes `/migration` at its version, and deletes
-//! `/controller`. So ZooKeeper has either all of it or nothing, whatever crashes. Multis of the chain that are still in
-//! transit check a version that no longer exists, and an election that comes first changes that version and fails the
-//! multi.
+//! `/controller` with its child. So ZooKeeper has either all of it or nothing, whatever crashes. Multis of the chain
+//! that are still in transit check a version that no longer exists, and an election that comes first changes that
+//! version and fails the multi.
 
 mod partitions;
 
@@ -14,7 +14,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use fencing::{GiveBackDecision, decide_give_back};
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::give_back::{ControllerRole, GiveBackPlan, Governance, KeptEntry, OwnLog, PartitionsSeen};
+use metadata_core::give_back::{
+    ControllerRole, GiveBackPlan, GiveBackStage, Governance, KeptEntry, OwnLog, PartitionsSeen,
+};
 use metadata_core::id::{NodeId, ZkControllerEpoch};
 use metadata_core::image::MetadataImage;
 
@@ -22,6 +24,7 @@ use self::partitions::look_at_partitions;
 use crate::chain::claim::{Observed, observe, read_decisive};
 use crate::client::{NodeData, ZkCode, ZkError, ZkOp, ZkSession};
 use crate::error::zk_error;
+use crate::restored::RESTORED;
 use crate::store::ZkStore;
 use crate::znode::controller::encode_epoch;
 use crate::znode::path;
@@ -46,7 +49,14 @@ async fn find(session: &Arc<dyn ZkSession>) -> Result<ObservedZnodes> {
                 Err(error) => return Err(zk_error("barrier before the rollback", error)),
             }
         }
-        let raw = read_decisive(session).await?;
+        let mut raw = read_decisive(session).await?;
+        if raw.get(path::CONTROLLER).is_some_and(|controller| controller.stat.num_children > 0) {
+            match session.get_data(path::CONTROLLER_GUARD).await {
+                Ok(guard) => drop(raw.insert(path::CONTROLLER_GUARD, guard)),
+                Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => {}
+                Err(error) => return Err(zk_error("read of the child of /controller", error)),
+            }
+        }
         return Ok(ObservedZnodes { observed: Observed::of(&raw)?, raw });
     }
     Err(Error::not_applied(
@@ -73,12 +83,13 @@ impl ObservedZnodes {
     fn plan(&self, decision: GiveBackDecision, partitions: PartitionsSeen) -> GiveBackPlan {
         let GiveBackDecision { stage, raise, delete_controller, delete_marker, unfinished } = decision;
         let marker = delete_marker.and_then(|_| self.kept(path::MIGRATION));
+        let guard = delete_controller.and_then(|_| self.kept(path::CONTROLLER_GUARD));
         let controller = delete_controller.and_then(|_| self.kept(path::CONTROLLER));
         GiveBackPlan {
             stage,
             raise,
             epoch_zk_version: self.observed.controller_epoch.map(|it| it.zk_version),
-            deleted: marker.into_iter().chain(controller).collect(),
+            deleted: marker.into_iter().chain(guard).chain(controller).collect(),
             epoch_entry: self.kept(path::CONTROLLER_EPOCH),
             unfinished,
             position: self.observed.marker.as_ref().map(|(marker, _)| marker.position),
@@ -126,6 +137,10 @@ impl ControllerRole for ZkStore {
         let (quorum, voters) = (self.options().quorum.identity(), self.options().quorum.voters());
         let facts = found.observed.judged();
         let decision = decide_give_back(&facts, partitions.epoch_max, own, &quorum, &voters)?;
+        if decision.stage == GiveBackStage::Migrating && found.observed.is_marked_restored() {
+            let message = format!("{RESTORED}. After a rollback its old settings would apply for good");
+            return Err(Error::not_applied(ErrorKind::Invalid, message));
+        }
         Ok(GiveBackPlan { marked_for_deletion, ..found.plan(decision, partitions) })
     }
 
@@ -165,7 +180,7 @@ impl ControllerRole for ZkStore {
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::give_back::{GiveBackStage, RaisedEpoch};
+    use metadata_core::give_back::RaisedEpoch;
     use metadata_core::id::ZkVersion;
 
     use super::*;

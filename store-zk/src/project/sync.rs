@@ -12,6 +12,7 @@ use super::planner::{Planner, loss};
 use super::{Entity, ExpectedZnode, PlannedOp, Projector, Settings};
 use crate::compare::{CompareContext, Meaning, meaning, says_nothing};
 use crate::znode::Znode;
+use crate::znode::partition::PartitionState;
 use crate::znode::path::{self, Place, walk_order};
 use crate::znode::topic::TopicZnode;
 
@@ -28,6 +29,8 @@ pub struct SyncPlan {
     pub deleted: u64,
     /// The next producer id according to ZooKeeper, if it is above the image's.
     pub next_producer_id: Option<ProducerId>,
+    /// Whether a partition's state has a higher leader epoch than the image. It stays as it is.
+    pub has_newer_state: bool,
     /// What stays as it is although it differs.
     pub unrepresentable: Vec<Unrepresentable>,
     /// What an operator must know before going back to ZooKeeper, one sentence each.
@@ -43,7 +46,8 @@ pub struct SyncPlan {
 /// reported. Znodes that Kafka doesn't know are kept, and their parents are emptied instead of deleted; but a topic is
 /// deleted with everything below it, as Kafka does.
 ///
-/// Three things are never overwritten. A config with passwords stays as it is if there is no secret ([`Projector`]
+/// Four things are never overwritten. A partition's state with a higher leader epoch stays, because brokers follow that
+/// leader and ignore lower epochs. A config with passwords stays as it is if there is no secret ([`Projector`]
 /// reports that), or if the secret doesn't decrypt them, because writing would destroy values that brokers need at
 /// startup. A producer id block above the image's stays too, because with a lower one ids would be handed out twice.
 pub fn plan_sync(projector: &Projector<'_>, entity: &Entity, actual: &BTreeMap<String, Znode>) -> SyncPlan {
@@ -208,6 +212,10 @@ impl Sync<'_> {
             Meaning::Malformed(reason) if node.data.is_none() => {
                 self.planner.warn(format!("{}: {reason}; it stays as it is", node.path));
             }
+            Meaning::Different if has_higher_leader_epoch(node, found) => {
+                self.plan.has_newer_state = true;
+                self.planner.warn(format!("{} has a higher leader epoch than the log; it stays as it is", node.path));
+            }
             Meaning::Different | Meaning::Malformed(_) => {
                 self.plan.written += 1;
                 self.planner.set(self.entity, Arc::clone(&node.path), node.data.clone());
@@ -234,6 +242,11 @@ impl Sync<'_> {
             node.path
         ));
     }
+}
+
+fn has_higher_leader_epoch(node: &ExpectedZnode, found: &Znode) -> bool {
+    let leader_epoch = |data: Option<&[u8]>| Some(PartitionState::decode(data?).ok()?.leader_epoch);
+    node.partition_epoch.is_some() && leader_epoch(found.content()) > leader_epoch(node.data.as_deref())
 }
 
 /// Whether a topic with another id exists where one is expected. A malformed one is repaired in place.

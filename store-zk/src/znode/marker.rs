@@ -44,6 +44,8 @@ pub struct ChainState {
     pub notify: bool,
     /// The version of the planning code that made the plan.
     pub projection: u32,
+    /// Whether ZooKeeper was found to have gone back in time, and its settings have not been repaired since.
+    pub restored: bool,
 }
 
 impl Marker {
@@ -145,6 +147,7 @@ impl ChainState {
             next_op: count(json, "next_op")?,
             notify: json.bool("notify")?,
             projection: count(json, "projection")?,
+            restored: json.has("restored") && json.bool("restored")?,
         }))
     }
 
@@ -166,6 +169,7 @@ impl ChainState {
             Some(end) => json.int("batch_end", end.0),
             None => json.null("batch_end"),
         };
+        let json = if self.restored { json.bool("restored", true) } else { json };
         json.int("next_op", self.next_op).bool("notify", self.notify).int("projection", self.projection)
     }
 }
@@ -253,7 +257,7 @@ mod tests {
             batch_end in proptest::option::of(0..i64::MAX),
             next_op: u32,
             notify: bool,
-            running: bool,
+            (running, restored): (bool, bool),
             projection: u32,
             version: i32,
             began: Option<i64>,
@@ -272,6 +276,7 @@ mod tests {
                     next_op,
                     notify,
                     projection,
+                    restored,
                 }),
             };
             prop_assert_eq!(Marker::decode(Some(&marker.encode())), Ok(marker));

@@ -9,6 +9,9 @@ use super::acl::{PatternType, ResourceType};
 
 /// `/controller`.
 pub const CONTROLLER: &str = "/controller";
+/// The child that [`CONTROLLER`] has while our controllers govern. ZooKeeper does not delete a znode with children, so
+/// `delete /controller`, the usual way to get a new controller in ZooKeeper mode, fails.
+pub const CONTROLLER_GUARD: &str = "/controller/zk2kraft";
 /// `/controller_epoch`.
 pub const CONTROLLER_EPOCH: &str = "/controller_epoch";
 /// `/migration`.
@@ -229,6 +232,8 @@ pub enum Place<'p> {
     Container,
     /// [`CONTROLLER`].
     Controller,
+    /// [`CONTROLLER_GUARD`].
+    ControllerGuard,
     /// [`CONTROLLER_EPOCH`].
     ControllerEpoch,
     /// [`MIGRATION`].
@@ -319,6 +324,7 @@ impl<'p> Place<'p> {
             | ["delegation_token", "tokens" | "token_changes"]
             | ["kafka-acl-extended", "prefixed"] => Self::Container,
             ["controller"] => Self::Controller,
+            ["controller", "zk2kraft"] => Self::ControllerGuard,
             ["controller_epoch"] => Self::ControllerEpoch,
             ["migration"] => Self::Migration,
             ["feature"] => Self::Feature,
@@ -401,7 +407,7 @@ impl<'p> Place<'p> {
         match self {
             Self::Container => Family::Containers,
             Self::Controller | Self::ControllerEpoch => Family::Controller,
-            Self::Migration => Family::Migration,
+            Self::Migration | Self::ControllerGuard => Family::Migration,
             Self::ClusterId => Family::ClusterId,
             Self::BrokerId(_) => Family::BrokerIds,
             Self::Topic(_) | Self::Partitions(_) | Self::Partition(..) => Family::Topics,
@@ -539,6 +545,7 @@ mod tests {
         use Place::*;
         let cases = [
             ("/controller", Controller),
+            (CONTROLLER_GUARD, ControllerGuard),
             ("/controller_epoch", ControllerEpoch),
             ("/migration", Migration),
             ("/cluster", Container),

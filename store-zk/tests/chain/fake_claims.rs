@@ -13,7 +13,7 @@ use crate::fake_faults::{chain_session, cluster};
 use crate::story::{Story, leader, store};
 
 /// Writes what a broker writes when it is elected controller.
-fn elect_broker(zookeeper: &FakeZooKeeper) {
+pub(crate) fn elect_broker(zookeeper: &FakeZooKeeper) {
     let registration = r#"{"version":2,"brokerid":1,"timestamp":"1","kraftControllerEpoch":-1}"#;
     let ops = vec![
         ZkOp::set_data("/controller_epoch", "9", None),
@@ -24,6 +24,12 @@ fn elect_broker(zookeeper: &FakeZooKeeper) {
 
 fn delete(zookeeper: &FakeZooKeeper, path: &str) {
     zookeeper.foreign(vec![ZkOp::delete(path, None)]).expect("the operator's delete");
+}
+
+/// `deleteall /controller`.
+pub(crate) fn delete_controller(zookeeper: &FakeZooKeeper) {
+    delete(zookeeper, "/controller/zk2kraft");
+    delete(zookeeper, "/controller");
 }
 
 fn set(zookeeper: &FakeZooKeeper, path: &str, data: impl Into<bytes::Bytes>) {
@@ -157,7 +163,7 @@ async fn a_marker_without_data_counts_as_none() {
 
     // The node is emptied and /controller doesn't exist, so it is unknown which controller was active since.
     set(&zookeeper, "/migration", "");
-    delete(&zookeeper, "/controller");
+    delete_controller(&zookeeper);
     assert_eq!(refused(&zookeeper, &store, 3, &story.log()).await.kind(), ErrorKind::GovernedElsewhere);
 }
 
@@ -223,7 +229,7 @@ async fn a_controller_znode_that_is_deleted_by_hand_lets_brokers_in_and_nobody_e
     let (zookeeper, store) = cluster().await;
     let story = Story::new(106, 24);
     let mut writer = story.begin(&store, 1).await;
-    delete(&zookeeper, "/controller");
+    delete_controller(&zookeeper);
     writer.submit(story.batches[0].clone()).await.expect("the claim still holds");
     drop(writer);
     let claimed = store.claim(&leader(2), &story.log()).await.expect("the next claim");
@@ -231,7 +237,7 @@ async fn a_controller_znode_that_is_deleted_by_hand_lets_brokers_in_and_nobody_e
     assert!(zookeeper.dump().contains_key("/controller"));
 
     // An older leader of ours that resumes must not be let in because the node is missing.
-    delete(&zookeeper, "/controller");
+    delete_controller(&zookeeper);
     let error = refused(&zookeeper, &store, 1, &story.log()).await;
     assert_eq!(error.kind(), ErrorKind::ControllerFenced, "{error}");
 

@@ -266,6 +266,7 @@ async fn after_a_zk_controller_was_elected_nothing_is_claimed() {
     // A manual rollback that left the marker: a broker was elected.
     let ops = vec![
         ZkOp::set_data("/controller_epoch", "9", None),
+        ZkOp::delete("/controller/zk2kraft", None),
         ZkOp::delete("/controller", None),
         ZkOp::create(
             "/controller",
@@ -459,9 +460,12 @@ async fn after_a_sync_in_place_of_a_resumption_the_next_batch_is_written_from_it
         let successor = small(&zookeeper);
         let mut claimed = successor.claim(&leader(2), &story.log()).await.expect("the successor's claim");
         within_a_batch += u32::from(claimed.batch_end.is_some());
+        // A log has at least what ZooKeeper has of it.
+        let written = claimed.batch_end.unwrap_or(claimed.position.end_offset);
+        let middle =
+            story.batches[9..].iter().find(|it| it.end().end_offset >= written).expect("a batch").after.clone();
         (claimed.next, claimed.batch_end) = (AfterClaim::FullSync, None);
         let mut writer = successor.writer(claimed).await.expect("the successor's writer");
-        let middle = story.batches[9].after.clone();
         writer.full_sync(&middle).await.expect("the sync");
         story.tell_from(&mut *writer, middle.position()).await.expect("the rest of the story");
         story.is_told(&successor).await;

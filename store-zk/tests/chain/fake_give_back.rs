@@ -86,7 +86,7 @@ async fn dual_writing_is_given_back_in_one_multi_and_late_writes_bounce() {
     assert_given_back(&zookeeper, "8");
     // Everything else is unchanged.
     let mut after = zookeeper.dump();
-    for path in [MARKER, CONTROLLER, EPOCH] {
+    for path in [MARKER, CONTROLLER, "/controller/zk2kraft", EPOCH] {
         after.insert(path.to_owned(), before[path].clone());
     }
     assert_eq!(after.keys().collect::<Vec<_>>(), before.keys().collect::<Vec<_>>());
@@ -176,7 +176,9 @@ async fn an_election_between_the_plan_and_the_multi_fails_it_whole() {
     story.tell(&mut *writer).await.expect("the story");
     let planned = plan(&store, &story, 1, true).await;
     // An operator deletes /controller, as Kafka's documentation says, and a broker is elected at once.
-    zookeeper.foreign(vec![ZkOp::delete(CONTROLLER, None)]).expect("deleted by hand");
+    zookeeper
+        .foreign(vec![ZkOp::delete("/controller/zk2kraft", None), ZkOp::delete(CONTROLLER, None)])
+        .expect("deleted by hand");
     let _broker = elect(&zookeeper, "3").await;
     let before = zookeeper.dump();
     let error = store.give_back(&planned).await.expect_err("the epoch moved");
@@ -224,12 +226,12 @@ async fn after_a_rollback_another_log_begins_anew() {
     first.give_back(&planned).await.expect("given back");
     drop(writer);
     let _broker = elect(&zookeeper, "11").await;
-    // The same znodes, under a log whose epochs begin at 1 again and which has no producer ids, because it would get
-    // them from its copy.
+    // Another log, whose epochs begin at 1 again and which has no producer ids, because it would get them from its copy.
+    let story = Story::new(38, 40);
     zookeeper.foreign(vec![ZkOp::set_data("/latest_producer_id_block", "", None)]).expect("no ids were handed out");
     let second = store(zookeeper.connector());
     let mut writer = story.begin(&second, 1).await;
-    story.tell(&mut *writer).await.expect("the story again");
+    story.tell(&mut *writer).await.expect("another story");
     story.is_told(&second).await;
 }
 

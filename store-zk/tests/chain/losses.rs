@@ -140,6 +140,7 @@ async fn a_copy_is_not_confirmed_by_a_claim_over_someone_who_governed_meanwhile(
         if governed {
             let ops = vec![
                 ZkOp::set_data("/controller_epoch", "9", None),
+                ZkOp::delete("/controller/zk2kraft", None),
                 ZkOp::delete("/controller", None),
                 ZkOp::create("/brokers/topics/unseen", "{}", ZkAcl::world_all()),
             ];

@@ -6,6 +6,7 @@
 mod brokers;
 mod contract;
 mod fake_ahead;
+mod fake_authority;
 mod fake_captured;
 mod fake_claims;
 mod fake_faults;

@@ -12,7 +12,7 @@ use crate::seed::Random;
 pub(super) enum Mistake {
     /// `/migration` is deleted.
     MarkerDeleted,
-    /// `/controller` is deleted, and no broker takes the role.
+    /// `/controller` is deleted with its child, and no broker takes the role.
     ControllerDeleted,
     /// Both are deleted, as after a manual rollback.
     BothDeleted,
@@ -63,6 +63,7 @@ impl World {
         let when = if copied { "after the copy" } else { "before the copy" };
         self.net.state().trace.count(mistake.name(), when);
         let marker = || ZkOp::delete(path::MIGRATION, None);
+        let guard = || ZkOp::delete(path::CONTROLLER_GUARD, None);
         let controller = || ZkOp::delete(path::CONTROLLER, None);
         let raised = || {
             let epoch = self.decisive.epoch.map_or(1, |(epoch, _)| epoch.saturating_add(1));
@@ -70,12 +71,13 @@ impl World {
         };
         match mistake {
             Mistake::MarkerDeleted => self.by_hand(vec![marker()]).await,
-            Mistake::ControllerDeleted => self.by_hand(vec![controller()]).await,
-            Mistake::BothDeleted => self.by_hand(vec![controller(), marker()]).await,
+            Mistake::ControllerDeleted => self.by_hand(vec![guard(), controller()]).await,
+            Mistake::BothDeleted => self.by_hand(vec![guard(), controller(), marker()]).await,
             Mistake::BrokerElected => {
                 let broker = r#"{"version":2,"brokerid":1,"timestamp":"0","kraftControllerEpoch":-1}"#;
                 // A real broker's election is a single multi, but that makes no difference to us.
-                let ops = vec![raised(), controller(), ZkOp::create(path::CONTROLLER, broker, ZkAcl::world_all())];
+                let ops =
+                    vec![raised(), guard(), controller(), ZkOp::create(path::CONTROLLER, broker, ZkAcl::world_all())];
                 self.by_hand(ops).await
             }
             Mistake::EpochRaised => {

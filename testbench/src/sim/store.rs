@@ -185,6 +185,10 @@ impl StoreWriter for SimWriter {
         report
     }
 
+    async fn prepare_finalization(&mut self) -> Result<()> {
+        self.inner.prepare_finalization().await
+    }
+
     fn shared_settings(&mut self) -> Option<&mut dyn SharedSettings> {
         self.inner.shared_settings()?;
         Some(self)

@@ -101,10 +101,12 @@ pub(super) struct MultiStep<'a> {
 }
 
 impl MultiStep<'_> {
-    /// The number of ops that concern metadata, that is, znodes other than the three decisive ones.
+    /// The number of ops that concern metadata, that is, znodes other than those of the claim.
     pub(super) fn content(&self) -> usize {
         let change = |op: &&ZkOp| !matches!(op, ZkOp::Check { .. });
-        self.ops.iter().filter(change).filter(|op| !super::net::CLAIMED_NODES.contains(&op.path())).count()
+        let is_of_claim =
+            |path| super::net::CLAIMED_NODES.contains(&path) || path == store_zk::znode::path::CONTROLLER_GUARD;
+        self.ops.iter().filter(change).filter(|op| !is_of_claim(op.path())).count()
     }
 }
 

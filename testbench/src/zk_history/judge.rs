@@ -204,6 +204,7 @@ mod tests {
             controller_epoch: Some(KRaftLeaderEpoch(epoch)),
             position: Position { epoch: KRaftLeaderEpoch(epoch), end_offset: Offset(end) },
             chain: Some(ChainState {
+                restored: false,
                 quorum,
                 epoch_zk_version: ZkVersion(zk_version),
                 sync: SyncState::Done,

@@ -135,9 +135,9 @@ async fn a_zookeeper_that_another_log_has_claimed_is_refused_and_its_advice_work
     assert_refused(
         &begin("3001").await,
         3,
-        &["a controller of another log claimed this ZooKeeper", "delete /controller"],
+        &["a controller of another log claimed this ZooKeeper", "deleteall /controller"],
     );
-    session.multi(vec![ZkOp::delete("/controller", None)]).await.unwrap();
+    session.multi(vec![ZkOp::delete("/controller/zk2kraft", None), ZkOp::delete("/controller", None)]).await.unwrap();
     assert_eq!(begin("3001").await.code, Some(0));
 }
 

@@ -110,7 +110,7 @@ async fn a_running_controller_goes_back_from_dual_write_and_ends() {
 
     let ended = roll_back(&cluster, &[]).await;
     assert_done(&ended, "MIGRATING", true);
-    let removed = ["/migration", "/controller"].map(Value::from).to_vec();
+    let removed = ["/migration", "/controller/zk2kraft", "/controller"].map(Value::from).to_vec();
     assert_eq!(ended.object["removed"], Value::from(removed), "{ended:#?}");
     let raised = ended.object["epoch_raised"].as_i64().unwrap();
     assert!(raised > ended.object["partition_epoch_max"].as_i64().unwrap(), "{ended:#?}");
@@ -230,6 +230,7 @@ async fn a_marker_that_somebody_forgot_goes_and_the_governing_broker_stays() {
         mode: CreateMode::Ephemeral,
     };
     let election = vec![
+        ZkOp::delete("/controller/zk2kraft", None),
         ZkOp::delete("/controller", None),
         registration,
         ZkOp::set_data("/controller_epoch", raised.to_string(), epoch.stat.version),
@@ -325,6 +326,7 @@ async fn with_a_lost_directory_nothing_is_deleted_and_the_advice_leads_to_a_new_
     let by_hand = vec![
         ZkOp::set_data("/controller_epoch", "901", epoch),
         ZkOp::delete("/migration", None),
+        ZkOp::delete("/controller/zk2kraft", None),
         ZkOp::delete("/controller", None),
     ];
     session.multi(by_hand).await.unwrap();

@@ -88,3 +88,42 @@ async fn after_a_rollback_no_controller_of_the_quorum_claims_again() {
     }
     assert_eq!(session.get_data("/controller_epoch").await.unwrap().stat.version, epoch, "there was no claim");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_zookeeper_that_went_back_in_time_is_noticed_by_former_followers_after_a_restart() {
+    let mut trio = Trio::dual_writing(434).await;
+    let leader = trio.leader().await;
+    let session = trio.session().await;
+    let backup = session.get_data("/migration").await.unwrap().data;
+    let saved = |id| std::fs::read(trio.data_dir(id).join("raft/zookeeper-watermark")).ok();
+    let agreed = async |unlike| {
+        while saved(leader).is_none() || saved(leader) == unlike || IDS.iter().any(|id| saved(*id) != saved(leader)) {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        saved(leader)
+    };
+    // Twice, because the first value that all have saved may be from before the backup.
+    let mut last = None;
+    for topic in ["one", "two"] {
+        trio.make(leader, topic).await.unwrap();
+        trio.leader().await;
+        last = tokio::time::timeout(PATIENCE, agreed(last)).await.unwrap();
+    }
+    trio = trio.stopped().await;
+    session.multi(vec![store_zk::client::ZkOp::set_data("/migration", backup, None)]).await.unwrap();
+    for id in IDS.into_iter().filter(|id| *id != leader) {
+        trio.start(id).await;
+    }
+    let controller = trio.of(trio.leader().await);
+    let is_named = |text: &str| text.contains("ZooKeeper went back in time");
+    assert!(controller.status().await.warnings.iter().any(|warning| is_named(warning)));
+    assert!(controller.health().unfit.is_some_and(|reason| is_named(&reason)));
+    assert!(is_named(&controller.check_finalize(true).await.unwrap_err().to_string()));
+    let order = RollbackOrder { dry_run: false, election_max: Duration::ZERO, despite_brokers: false };
+    assert!(is_named(&controller.rollback(order).await.unwrap_err().to_string()));
+
+    controller.mend().await.unwrap();
+    assert_eq!(controller.health().unfit, None);
+    controller.finalize(true).await.unwrap();
+    assert_eq!(session.get_children("/controller").await.unwrap().names, [""; 0], "nothing of ours is left there");
+}

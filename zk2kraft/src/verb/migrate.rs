@@ -121,7 +121,9 @@ pub struct Args {
 
     /// Take over ZooKeeper even if it had another controller since this log was last written to it (state ZK_GOVERNED)
     ///
-    /// Changes made there in the meantime are lost, because the log overwrites them. Applies to one takeover.
+    /// The log first takes over the leaders, ISRs and new topics of that controller, and no broker is served until
+    /// then. Topics that it deleted come back; without --one-restart its changes of settings are lost. Give it to all
+    /// controllers, and remove it afterwards: each process uses it once, when it first leads.
     #[arg(long)]
     overrule_zk_governed: bool,
 

@@ -223,7 +223,7 @@ impl Ours {
     pub(in crate::interop) async fn go_back(mut self) -> Result<(), Failure> {
         end(&mut self.child).await;
         let session = ZkClientConfig::from_connect_string(&self.zookeeper)?.connector()?.connect().await?;
-        session.multi(vec![ZkOp::delete("/controller", None)]).await?;
+        session.multi(vec![ZkOp::delete("/controller/zk2kraft", None), ZkOp::delete("/controller", None)]).await?;
         // The session also expires by itself.
         drop(session.close().await);
         Ok(())

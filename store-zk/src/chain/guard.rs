@@ -1,0 +1,50 @@
+//! The child of `/controller` that keeps an operator from deleting it by habit: `docs/claim.md`. A claim creates it;
+//! giving the role back and finalizing remove it.
+
+use metadata_core::error::{Error, ErrorKind, Result};
+
+use super::actor::{Actor, Tag};
+use super::window::failure;
+use crate::client::ZkOp;
+use crate::znode::path;
+
+/// The content, for an operator who wonders why `delete /controller` fails.
+const NOTICE: &str = "KRaft controllers govern this cluster. Do not delete /controller: a broker would become a second \
+                      controller, and messages could be lost. To go back, run zk2kraft rollback.";
+
+/// The operation that creates the guard; `secure` is `zookeeper.set.acl`.
+pub(super) fn create(secure: bool) -> ZkOp {
+    ZkOp::create(path::CONTROLLER_GUARD, NOTICE, super::acl_of(path::CONTROLLER_GUARD, secure))
+}
+
+/// The operation that deletes the guard.
+pub(super) fn delete() -> ZkOp {
+    ZkOp::delete(path::CONTROLLER_GUARD, None)
+}
+
+/// How often the removal is tried. Each attempt first looks whether the one before it was applied.
+const ATTEMPTS_MAX: u32 = 5;
+
+impl Actor {
+    /// Removes the guard, so that a finalized migration leaves what Kafka's own leaves.
+    pub(super) async fn remove_guard(&mut self) -> Result<()> {
+        for _ in 0..ATTEMPTS_MAX {
+            self.barrier().await?;
+            let outcome = match self.window.session().exists(path::CONTROLLER_GUARD).await {
+                Ok(None) => return Ok(()),
+                Ok(Some(_)) => {
+                    let marker = self.window.confirmed().marker.clone();
+                    self.window.issue(marker, vec![delete()], Tag { indices: Vec::new(), last: false });
+                    self.window.next().await.map(drop)
+                }
+                Err(error) => Err(failure(error)),
+            };
+            match outcome {
+                Ok(()) => return Ok(()),
+                Err(failure) => self.settle(failure).await,
+            }
+        }
+        let message = format!("{} was not removed in {ATTEMPTS_MAX} attempts", path::CONTROLLER_GUARD);
+        Err(Error::unknown(ErrorKind::Unavailable, message))
+    }
+}

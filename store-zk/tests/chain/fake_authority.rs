@@ -1,0 +1,211 @@
+//! ZooKeeper has had another history than the log: a broker was the controller, or it was restored from a backup.
+
+use std::sync::Arc;
+
+use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, PartitionId};
+use metadata_core::image::MetadataImage;
+use metadata_core::leadership::{AfterClaim, Expected, LogExtent};
+use metadata_core::projection::Projection;
+use metadata_core::store::{MetadataStore, StoreWriter};
+use store_zk::client::{ZkCode, ZkError, ZkOp};
+use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::znode::path::{self, CONTROLLER, CONTROLLER_GUARD};
+use store_zk::{ZkStore, ZkStoreOptions};
+
+use crate::fake_ahead::{copied, create, used};
+use crate::fake_claims::{delete_controller, elect_broker};
+use crate::records::{batch, config, new_leader, topic, topic_id};
+use crate::story::{leader, options};
+
+const STATE: &str = "/brokers/topics/orders/partitions/0/state";
+
+fn extent(image: &MetadataImage) -> LogExtent {
+    let epochs = vec![(KRaftLeaderEpoch(1), Offset(0))];
+    LogExtent { epochs, end_offset: image.position().end_offset, ..LogExtent::default() }
+}
+
+fn state(leader: i32, leader_epoch: i32, isr: &str) -> String {
+    format!(r#"{{"version":1,"controller_epoch":2,"leader":{leader},"leader_epoch":{leader_epoch},"isr":[{isr}]}}"#)
+}
+
+/// Copies the cluster, and adds `orders`, whose partition is led by broker 2 of 1, 2 and 3; both its epochs are 1.
+async fn governed(store: &ZkStore) -> (MetadataImage, Box<dyn StoreWriter>) {
+    let (mut image, mut writer) = copied(store).await;
+    writer.full_sync(&image).await.expect("the first sync");
+    for records in [topic(1, "orders", 1), vec![new_leader(1, 0, 2)]] {
+        let batch = batch(&image, records);
+        image = batch.after.clone();
+        writer.submit(batch).await.expect("a batch");
+    }
+    (image, writer)
+}
+
+/// Syncs as the driver does, until ZooKeeper has nothing that the log lacks.
+async fn sync(store: &ZkStore, writer: &mut dyn StoreWriter, mut image: MetadataImage) -> MetadataImage {
+    for _ in 0..3 {
+        let ahead = writer.full_sync(&image).await.expect("a sync").ahead;
+        if ahead.is_empty() {
+            break;
+        }
+        image = batch(&image, ahead).after;
+    }
+    assert_eq!(store.compare(&image, 10).await.expect("a comparison").differences, []);
+    image
+}
+
+async fn overrule(zookeeper: &FakeZooKeeper, store: &ZkStore, image: MetadataImage, ops: Vec<ZkOp>) -> MetadataImage {
+    delete_controller(zookeeper);
+    elect_broker(zookeeper);
+    zookeeper.foreign(ops).expect("the broker's changes");
+    let claimed = store.claim(&leader(2), &Expected::LogOverruling(extent(&image))).await.expect("the claim");
+    sync(store, &mut *store.writer(claimed).await.expect("a writer"), image).await
+}
+
+/// The leader, the leader epoch, the partition epoch and the ISR of `orders`.
+fn orders(image: &MetadataImage) -> (i32, i32, i32, Vec<i32>) {
+    let it = image.topics().partition(topic_id(1), PartitionId(0)).expect("the partition");
+    let isr = it.isr.iter().map(|id| id.0).collect();
+    (it.leader.unwrap_or(NodeId::NONE).0, it.leader_epoch.0, it.partition_epoch.0, isr)
+}
+
+#[tokio::test(start_paused = true)]
+async fn controller_cannot_be_deleted_by_itself_until_the_migration_is_finalized() {
+    for fault in [None, Some(Fault::DropRequest), Some(Fault::LoseReply)] {
+        let (zookeeper, store) = used().await;
+        let (image, mut writer) = governed(&store).await;
+        let delete = || zookeeper.foreign(vec![ZkOp::delete(CONTROLLER, None)]);
+        // The same leader again, then the next one; then the same after the child was removed by hand.
+        for (epoch, is_removed) in [(1, false), (2, false), (2, true), (3, true)] {
+            assert!(matches!(delete(), Err(ZkError::Definite { code: ZkCode::NotEmpty, .. })), "before epoch {epoch}");
+            if is_removed {
+                zookeeper.foreign(vec![ZkOp::delete(CONTROLLER_GUARD, None)]).expect("by hand");
+            }
+            let claimed = store.claim(&leader(epoch), &Expected::Log(extent(&image))).await.expect("a claim");
+            writer = store.writer(claimed).await.expect("a writer");
+        }
+        delete().expect_err("it has its child again");
+        if let Some(fault) = fault {
+            // The first multi is a barrier.
+            zookeeper.fail_multi(1, fault);
+        }
+        writer.prepare_finalization().await.expect("the child is removed");
+        writer.prepare_finalization().await.expect("there is nothing to remove");
+        assert_eq!(writer.barrier().await.expect("the claim holds"), image.position());
+        delete().expect("nothing of ours is left below it");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_sync_never_lowers_a_leader_epoch() {
+    for (found, expected) in [(state(3, 7, "3"), (3, 8, 3, vec![3])), (state(3, 1, "3"), (2, 1, 1, vec![1, 2, 3]))] {
+        let (zookeeper, store) = used().await;
+        let (image, mut writer) = governed(&store).await;
+        zookeeper.foreign(vec![ZkOp::set_data(STATE, found.clone(), None)]).expect("by hand");
+        assert_eq!(orders(&sync(&store, &mut *writer, image).await), expected, "{found}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_whose_repair_finds_a_higher_leader_epoch_is_not_acknowledged() {
+    let (zookeeper, store) = used().await;
+    let (image, mut writer) = governed(&store).await;
+    let other = batch(&image, topic(2, "other", 1));
+    writer.submit(other.clone()).await.expect("a batch");
+    let lost = ZkOp::delete("/brokers/topics/other/partitions/0/state", None);
+    zookeeper.foreign(vec![ZkOp::set_data(STATE, state(3, 7, "3"), None), lost]).expect("by hand");
+    writer.submit(batch(&other.after, vec![new_leader(2, 0, 2)])).await.expect_err("the log lacks that leader");
+    assert_eq!(zookeeper.node(STATE).expect("the state").data, state(3, 7, "3"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn overruling_keeps_the_leaders_and_isrs_that_brokers_have_followed() {
+    for (what, found, expected) in [
+        ("a new leader", state(3, 2, "1,3"), (3, 3, 3, vec![1, 3])),
+        ("no leader", state(-1, 2, "2"), (-1, 3, 3, vec![2])),
+        ("a smaller ISR", state(2, 1, "2"), (2, 2, 3, vec![2])),
+        ("another leader in the same epoch", state(3, 1, "3"), (3, 2, 3, vec![3])),
+        ("an older leader", state(1, 0, "1,2,3"), (2, 1, 1, vec![1, 2, 3])),
+    ] {
+        let (zookeeper, store) = used().await;
+        let (image, _) = governed(&store).await;
+        let image = overrule(&zookeeper, &store, image, vec![ZkOp::set_data(STATE, found, None)]).await;
+        assert_eq!(orders(&image), expected, "{what}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn overruling_keeps_the_topics_and_partitions_that_were_created_meanwhile() {
+    let (zookeeper, store) = used().await;
+    let (image, _) = governed(&store).await;
+    let znode = |number, partitions| {
+        format!(r#"{{"version":3,"topic_id":"{}","partitions":{{{partitions}}}}}"#, topic_id(number))
+    };
+    let ops = vec![
+        ZkOp::set_data(path::topic("orders"), znode(1, r#""0":[1,2,3],"1":[3]"#), None),
+        create(&path::topic("new"), &znode(2, r#""0":[3]"#)),
+        create(&path::topic("leaving"), &znode(3, r#""0":[3]"#)),
+        create(&path::pending_deletion("leaving"), ""),
+        // It was deleted and created again.
+        ZkOp::set_data(path::topic("t"), znode(4, r#""0":[3]"#), None),
+    ];
+    let image = overrule(&zookeeper, &store, image, ops).await;
+    let topics = image.topics();
+    assert_eq!(["new", "leaving", "t"].map(|name| topics.id(name)), [Some(topic_id(2)), None, Some(topic_id(4))]);
+    assert_eq!((topics.partitions(topic_id(1)).count(), orders(&image)), (2, (2, 1, 1, vec![1, 2, 3])));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_until_they_are_repaired() {
+    let (zookeeper, _) = used().await;
+    let shared = ZkStoreOptions { brokers_write: true, ..options() };
+    let store_with = |options| ZkStore::new(Arc::new(zookeeper.connector()), options);
+    let store = store_with(shared.clone());
+    let (before, mut writer) = governed(&store).await;
+    let paths = ["/config/topics/t", path::MIGRATION];
+    let backup = paths.map(|path| ZkOp::set_data(path, zookeeper.node(path).expect("a znode").data, None));
+    let change = batch(&before, vec![config(2, "t", "retention.ms", None)]);
+    writer.shared_settings().expect("brokers write").change(&before, &change.after).await.expect("a change");
+    writer.submit(change.clone()).await.expect("its batch");
+    writer.barrier().await.expect("it is confirmed");
+    assert!(!store.is_restored());
+    zookeeper.foreign(backup.to_vec()).expect("the restore");
+
+    // The first successor knows the watermark; the second only finds what the first has noted in the marker.
+    let (image, log) = (change.after.clone(), Expected::Log(extent(&change.after)));
+    let mut last = None;
+    for (epoch, options) in [(2, shared), (3, ZkStoreOptions { brokers_write: true, ..options() })] {
+        let store = store_with(options);
+        let claimed = store.claim(&leader(epoch), &log).await.expect("a claim");
+        assert_eq!((claimed.next, store.is_restored()), (AfterClaim::Resume, true), "epoch {epoch}");
+        let mut writer = store.writer(claimed).await.expect("a writer");
+        if claimed.position == before.position() {
+            writer.submit(change.clone()).await.expect("the batch again");
+        }
+        writer.full_sync(&image).await.expect("a sync that the operator has not asked for");
+        assert_eq!(writer.shared_settings().expect("brokers write").lacking(&image, true).await.expect("a look"), []);
+        let differences = store.compare(&image, 10).await.expect("a comparison").differences;
+        assert!(differences.iter().map(|it| &it.entity).eq(&paths), "{differences:?}");
+        last = Some((store, writer));
+    }
+    let (store, mut writer) = last.expect("two successors");
+    store.request_repair_after_restore();
+    assert_eq!(sync(&store, &mut *writer, image.clone()).await.position(), image.position());
+    assert!(!store.is_restored());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_claim_after_a_restore_is_above_every_epoch_that_brokers_have_seen() {
+    let (zookeeper, store) = used().await;
+    let (image, _) = governed(&store).await;
+    let backup = store_zk::backup::Backup::read(&zookeeper.connector(), Default::default()).await.expect("a backup");
+    let (restored, log) = (FakeZooKeeper::holding(&backup), extent(&image));
+    let options = options();
+    let mut epochs = Vec::new();
+    for (zookeeper, epoch) in [(&zookeeper, 2), (&zookeeper, 3), (&restored, 4)] {
+        let store = ZkStore::new(Arc::new(zookeeper.connector()), options.clone());
+        let claimed = store.claim(&leader(epoch), &Expected::Log(log.clone())).await.expect("a claim");
+        store.writer(claimed).await.expect("a writer").barrier().await.expect("it holds");
+        epochs.push((zookeeper.node(path::CONTROLLER_EPOCH).expect("the epoch").data, store.is_restored()));
+    }
+    assert_eq!(epochs, [("3".into(), false), ("4".into(), false), ("5".into(), true)]);
+}
