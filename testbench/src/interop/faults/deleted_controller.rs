@@ -16,6 +16,8 @@ const STATE: &str = "/brokers/topics/orders/partitions/0/state";
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(2).controllers(3)).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
+    // Broker 1 leads this one, so the controllers need not move the other's leader to have it prove itself.
+    cluster.fill_topic("events", &[&[1, 0]], 100).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
     let orders = TopicPartitions::default().with_topic(topic_name("orders")).with_partitions(vec![0]);

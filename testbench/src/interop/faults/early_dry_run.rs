@@ -1,6 +1,7 @@
 //! `go --dry-run`, the go/no-go call, is run before the controllers have the answers of a broker that they will refuse.
 //!
-//! In real life that is a race in the first seconds. Here the broker is paused, so that it can't answer.
+//! That is a race in the first seconds after the controllers have seen a broker. Here they first see it while it is
+//! paused, so that it can't answer.
 
 use controller::failure::Failure;
 
@@ -11,10 +12,16 @@ const PROTOCOL: &str = "inter.broker.protocol.version";
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(1).broker_setting(PROTOCOL, "2.8")).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
-
-    run.step("the broker is paused");
-    cluster.brokers[0].signal("STOP")?;
+    cluster.brokers[0].stop().await?;
     cluster.start_controllers().await?;
+    until("the controllers wait for the broker", async || cluster.operator.status().await["reason"].is_string())
+        .await?;
+
+    run.step("the broker starts, and is paused before the controllers hear of it");
+    cluster.controllers.link.proxy.set_frozen(true);
+    cluster.brokers[0].start().await?;
+    cluster.brokers[0].signal("STOP")?;
+    cluster.controllers.link.heal();
     let dry_run = cluster.operator.run(&["go", "--dry-run"]).await?;
     run.check("the dry run refuses a broker that has not answered", dry_run.was_refused(), &dry_run);
 

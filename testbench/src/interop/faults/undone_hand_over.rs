@@ -1,20 +1,24 @@
 //! A hand-over is undone, and our controllers are started again.
 //!
-//! The leader must open the sealed log, which it can't before its first entry is committed. Whether it tries too early is
-//! a race. The scenario decides that race: the former leader starts alone, and leads without a majority for a while. It
-//! also repeats the whole, with all controllers starting at once.
+//! A follower stops as soon as it has the entry that seals the log, perhaps before it learns that this is committed. If it
+//! is elected after the undoing, it can't open the log until its own first entry is committed, so it must try again.
+//!
+//! That is a race, which goes wrong about once in ten. Here the leader is slowed down during the hand-over, and the
+//! followers are started first: then it went wrong four times in five. Three rounds miss it about once in a hundred.
 
 use std::time::Duration;
 
 use controller::failure::Failure;
+use metadata_core::id::NodeId;
 use tokio::time::sleep;
 
 use super::harness::{Cluster, Run, Setup, until};
 
-const ROUNDS: u32 = 4;
+const ROUNDS: u32 = 3;
 
-/// How long the former leader runs alone.
-const HEAD_START: Duration = Duration::from_secs(2);
+/// The slow leader is paused and runs in turns. The pause is far below an election timeout.
+const PAUSED_FOR: Duration = Duration::from_millis(100);
+const RUNS_FOR: Duration = Duration::from_millis(2);
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(1).controllers(3)).await?;
@@ -24,23 +28,36 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.operator.require(&["finalize", "--yes"]).await?;
 
     for round in 1..=ROUNDS {
-        run.step(format_args!("round {round}: hand-over, and --undo"));
+        run.step(format_args!("round {round}: hand-over with a slow leader, and --undo"));
         let leader = cluster.leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
-        cluster.operator.require(&["hand-over", "--to", "3.9"]).await?;
+        let hand_over = cluster.operator.require(&["hand-over", "--to", "3.9"]);
+        tokio::try_join!(hand_over, slow_down(&cluster, leader))?;
         until("the controllers end", async || cluster.controllers.exit_codes().len() == 3).await?;
         cluster.operator.require(&["hand-over", "--undo"]).await?;
-        if round % 2 == 1 {
-            cluster.controllers.restart(|id| id == leader)?;
-            sleep(HEAD_START).await;
-            cluster.controllers.restart(|id| id != leader)?;
-        } else {
-            cluster.controllers.restart(|_| true)?;
-        }
+
+        cluster.controllers.restart(|id| id != leader)?;
         let created = cluster.fill_topic(&format!("round-{round}"), &[&[0]], 10).await;
         let seen = created.as_ref().map_or_else(ToString::to_string, |()| "a topic was created".to_owned());
-        if !run.check(&format!("a controller is active after undoing {round}"), created.is_ok(), seen) {
+        if !run.check(&format!("a controller is active after round {round}"), created.is_ok(), seen) {
             break;
         }
+        cluster.controllers.restart(|id| id == leader)?;
+        until("every controller has the whole log", async || {
+            let status = cluster.operator.status().await;
+            status["quorum"]["members"].as_array().is_some_and(|all| all.iter().all(|it| it["lag_records"] == 0))
+        })
+        .await?;
     }
     cluster.check_works().await
+}
+
+/// Lets a controller run only now and then, until one of them has ended.
+async fn slow_down(cluster: &Cluster<'_>, id: NodeId) -> Result<(), Failure> {
+    while cluster.controllers.exit_codes().is_empty() {
+        cluster.controllers.signal(id, "STOP")?;
+        sleep(PAUSED_FOR).await;
+        cluster.controllers.signal(id, "CONT")?;
+        sleep(RUNS_FOR).await;
+    }
+    Ok(())
 }

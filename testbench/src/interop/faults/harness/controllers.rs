@@ -81,8 +81,13 @@ impl Controllers {
 
     /// Starts some of those that have ended again, as they were started before.
     pub(crate) fn restart(&mut self, is_chosen: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
-        let fleet = self.fleet.as_mut().ok_or_else(|| Failure::failed("the controllers were not started"))?;
+        let fleet = self.fleet.as_mut().ok_or_else(not_started)?;
         self.voters.0.keys().filter(|id| is_chosen(**id)).try_for_each(|id| fleet.start_member(*id))
+    }
+
+    /// Sends one of them a signal by name, for example `STOP`.
+    pub(crate) fn signal(&self, id: NodeId, signal: &str) -> Result<(), Failure> {
+        self.fleet.as_ref().ok_or_else(not_started)?.signal(id, signal)
     }
 
     /// The exit codes of those that have ended by themselves; `None` stands for a signal.
@@ -103,4 +108,8 @@ impl Controllers {
         let (head, body) = response.split_once("\r\n\r\n")?;
         Some((head.split(' ').nth(1)?.parse().ok()?, body.trim().to_owned()))
     }
+}
+
+fn not_started() -> Failure {
+    Failure::failed("the controllers were not started")
 }
