@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 
 use controller::failure::Failure;
-use kafka_protocol::messages::InitProducerIdRequest;
+use kafka_protocol::messages::{AllocateProducerIdsRequest, InitProducerIdRequest};
 
-use super::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, eventually, until};
+use super::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, accepted, eventually, until};
+use crate::kafka::KafkaConnection;
 
 /// A broker has at most two blocks of 1,000 ids (`RPCProducerIdManager`), so it must ask for another to hand out these.
 const PRODUCER_IDS: usize = 2_100;
@@ -28,6 +29,9 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.controllers.link.cut();
     let rollback = rollback.finish().await?;
     run.check("`rollback` does not claim to know the outcome", !rollback.succeeded(), &rollback);
+    let answers = answers_to_a_broker(&cluster).await;
+    let are_passive = answers.iter().all(|answer| answer.as_ref().is_err_and(|error| error == "NotController"));
+    run.check("each of our controllers answers NOT_CONTROLLER", are_passive, format_args!("{answers:?}"));
 
     let of_broker_0 = producer_ids(&cluster, 0).await?;
     run.step("broker 1 is restarted, and so forgets our address");
@@ -45,6 +49,15 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let codes = cluster.controllers.exit_codes();
     run.check("they finish the rollback, and stop", have_ended, format_args!("exit codes {codes:?}"));
     cluster.check_works().await
+}
+
+/// What each controller answers if a broker asks it for producer ids.
+async fn answers_to_a_broker(cluster: &Cluster<'_>) -> Vec<Result<(), String>> {
+    let ask = async |address: &String| {
+        let response = KafkaConnection::open(address).await?.ask(&AllocateProducerIdsRequest::default(), 0).await?;
+        accepted(response.error_code)
+    };
+    futures::future::join_all(cluster.controllers.voters.0.values().map(ask)).await
 }
 
 /// Gets ids from a broker as new idempotent producers do. The broker refuses while it waits for a block.

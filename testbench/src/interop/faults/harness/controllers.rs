@@ -28,7 +28,7 @@ pub(crate) struct Controllers {
     pub(crate) settings: Properties,
     program: PathBuf,
     /// Their addresses for brokers in KRaft mode.
-    voters: Voters,
+    pub(crate) voters: Voters,
     /// Their addresses for brokers in ZooKeeper mode, with the host name `localhost`.
     among_brokers: Voters,
     fleet: Option<Fleet>,

@@ -18,7 +18,7 @@ mod wait;
 mod zookeeper;
 
 pub(super) use self::brokers::SHORT_SESSION_MS;
-pub(super) use self::client::topic_name;
+pub(super) use self::client::{accepted, topic_name};
 pub(super) use self::cluster::{Cluster, Setup};
 pub(super) use self::controllers::FIRST_CONTROLLER;
 pub(super) use self::firewall::Firewall;
