@@ -257,7 +257,7 @@ mod tests {
             batch_end in proptest::option::of(0..i64::MAX),
             next_op: u32,
             notify: bool,
-            (running, restored): (bool, bool),
+            (running, restored) in any::<(bool, bool)>(),
             projection: u32,
             version: i32,
             began: Option<i64>,
