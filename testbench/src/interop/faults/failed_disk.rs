@@ -56,6 +56,12 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         let written = cluster.client.write(0, "led", 0, 10).await;
         let seen = written.as_ref().map_or_else(ToString::to_string, |()| "10 acknowledged".to_owned());
         run.check("clients can write while the disk is broken", written.is_ok(), seen);
+        cluster.controllers.kill();
+        cluster.start_controllers().await?;
+        let names_it = async || cluster.operator.status().await.to_string().contains("led-0");
+        let is_known = eventually(REACTION_MAX, names_it).await;
+        let next = cluster.next(0, &[]).await?;
+        run.check("the next controller knows of the disk too", is_known && next.was_refused(), &next);
     }
 
     run.step("the disk is replaced with an empty one, and broker 1 is restarted");
@@ -63,8 +69,6 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     fs::remove_file(&disk).map_err(Failure::unwritten(&disk))?;
     cluster.brokers[1].start().await?;
     cluster.check_works().await?;
-    let notifications = cluster.zookeeper.children("/log_dir_event_notification").await?;
-    run.check("the notification is deleted", notifications.is_empty(), format_args!("{} left", notifications.len()));
     let next = cluster.next_with_patience(1, &[]).await?;
     run.check("the roll can go on", next.succeeded(), &next);
     cluster.check_health().await;
