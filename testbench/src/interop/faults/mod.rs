@@ -68,8 +68,8 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
 ];
 
-/// The sample for CI.
-const QUICK: [&str; 2] = ["failed-disk", "unseen-restart"];
+/// The sample for CI: faults that lost messages which other replicas had.
+const QUICK: [&str; 3] = ["failed-disk", "unseen-restart", "deleted-controller"];
 
 impl Scenario {
     fn is_called(&self, name: &str) -> bool {

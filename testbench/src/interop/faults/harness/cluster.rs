@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
+use tokio::time::timeout;
 
 use super::brokers::Broker;
 use super::client::Client;
@@ -225,7 +226,7 @@ impl<'a> Cluster<'a> {
 
     /// The HTTP status of `/health` at the leading controller, and the body.
     pub(crate) async fn health(&self) -> Option<(u16, String)> {
-        self.controllers.health(self.leading_controller().await?).await
+        timeout(REACTION_MAX, self.controllers.health(self.leading_controller().await?)).await.ok()?
     }
 
     /// Checks that `/health` becomes 200.
