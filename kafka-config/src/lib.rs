@@ -5,6 +5,7 @@
 //!   Kafka's own classes;
 //! - [`BrokerConfig`]: a broker's file; [`Voters`], [`SecurityProtocol`], [`jaas`]: the formats of single settings;
 //! - [`differences`]: whether a running broker was started with its file;
+//! - [`cluster_settings`]: the settings that controllers must share with the brokers;
 //! - [`kraft_mode`]: how a broker's settings change when it leaves ZooKeeper;
 //! - [`private_file`]: writes configurations so that only their owner can read them, because they may contain
 //!   passwords.
@@ -13,6 +14,7 @@
 //! ZooKeeper, `broker_service::settings` those for serving brokers and clients.
 
 mod broker_config;
+pub mod cluster_settings;
 pub mod definitions;
 mod error;
 pub mod jaas;

@@ -73,7 +73,7 @@ impl<'a> InheritedConfigs<'a> {
 
 /// Converts a broker's hours or minutes to the milliseconds that topics use. A value that is not a number counts as 0
 /// (`ConfigSynonym`).
-fn in_units_of_topics<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
+pub(crate) fn in_units_of_topics<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
     let minutes = if name.ends_with(".hours") {
         60
     } else if name.ends_with(".minutes") {

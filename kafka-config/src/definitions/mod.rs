@@ -37,17 +37,19 @@ mod topic;
 mod valid;
 mod value;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use metadata_core::image::ConfigResourceType;
 
+pub(crate) use self::inherited::in_units_of_topics;
 pub use self::inherited::{ConfigSource, InheritedConfigs};
 pub use self::reason::{Reason, ShownValue};
 pub use self::size::{NAME_BYTES_MAX, VALUE_BYTES_MAX, WHOLE_BYTES_MAX, check_whole_bytes};
 pub use self::topic::{RemoteStorage, check_topic_whole};
 pub use self::valid::Valid;
 pub use self::value::ConfigType;
+use self::value::Parsed;
 
 static TOPIC: LazyLock<ConfigDefs> = LazyLock::new(|| ConfigDefs::read(ConfigResourceType::Topic));
 static BROKER: LazyLock<ConfigDefs> = LazyLock::new(|| ConfigDefs::read(ConfigResourceType::Broker));
@@ -176,6 +178,18 @@ impl ConfigDefs {
         let config_type = config_type.unwrap_or(ConfigType::List);
         let [one, other] = [one, other].map(|value| config_type.parse(value).ok_or(value));
         one == other
+    }
+
+    /// One spelling for all values of a config that mean the same. The order of a list is ignored. A value that Kafka
+    /// can't parse is only trimmed.
+    pub(crate) fn normalize(&self, name: &str, value: &str) -> String {
+        match self.get(name).and_then(|def| def.config_type.parse(value)) {
+            Some(Parsed::Boolean(value)) => value.to_string(),
+            Some(Parsed::Integer(value)) => value.to_string(),
+            Some(Parsed::Double(value)) => value.to_string(),
+            Some(Parsed::List(values)) => Vec::from_iter(BTreeSet::from_iter(values)).join(","),
+            Some(Parsed::Text(_)) | None => value.trim().to_owned(),
+        }
     }
 
     fn is_of_brokers(&self) -> bool {

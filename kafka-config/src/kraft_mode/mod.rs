@@ -25,7 +25,8 @@ pub use self::oauth::allowed_urls_option;
 use self::removed::advice;
 pub use self::startable::refusals;
 pub use self::with_controllers::in_kraft_mode;
-use crate::definitions::{ConfigDefs, ConfigType, inherited_by_topics};
+use crate::cluster_settings::{ACCEPT_PREFIX, Role, role_of};
+use crate::definitions::{ConfigDefs, ConfigType};
 use crate::{BrokerConfig, Properties, Voters, is_secret};
 
 /// The minimum of `log.segment.bytes` in Kafka 4.x (KIP-1030).
@@ -99,7 +100,9 @@ impl BrokerConfig {
         let listeners_own = format!("listener.name.{}.", listener.to_lowercase());
         let (mut all, mut own) = (Properties::new(), Properties::new());
         self.keep(&mut all);
-        for (key, value) in all.iter().filter(|(key, _)| is_controllers(key) || key.starts_with(&listeners_own)) {
+        let has_plugin = all.keys().any(|key| role_of(key) == Some(Role::Plugin));
+        let is_needed = |key: &str| is_controllers(key, has_plugin) || key.starts_with(&listeners_own);
+        for (key, value) in all.iter().filter(|(key, _)| is_needed(key)) {
             own.set(key, value);
         }
         own
@@ -205,43 +208,16 @@ fn without_leftovers(key: &str, value: &str) -> String {
     if is_fine || !(is_list || LISTS.contains(&key)) { value.to_owned() } else { kept.join(",") }
 }
 
-/// Whether a controller needs this setting of a broker: authorization, what the controller decides, and what topics
-/// inherit.
-fn is_controllers(key: &str) -> bool {
-    const PREFIXES: [&str; 11] = [
-        // Copied values may refer to them.
-        "config.providers",
-        "authorizer.",
-        "delegation.token.",
-        "super.users",
-        "allow.everyone.if",
-        "principal.builder.",
-        "ssl.",
-        "quota.",
-        "controller.quota.",
-        "max.connection",
-        "unclean.leader.election.",
-    ];
-    const NAMES: [&str; 15] = [
-        "alter.config.policy.class.name",
-        "auto.leader.rebalance.enable",
-        "broker.session.timeout.ms",
-        "client.quota.callback.class",
-        "connections.max.idle.ms",
-        "create.topic.policy.class.name",
-        "default.replication.factor",
-        "delete.topic.enable",
-        "early.start.listeners",
-        "leader.imbalance.check.interval.seconds",
-        "leader.imbalance.per.broker.percentage",
-        "num.partitions",
-        "remote.log.storage.system.enable",
-        "sasl.enabled.mechanisms",
-        "sasl.mechanism.controller.protocol",
-    ];
-    PREFIXES.iter().any(|prefix| key.starts_with(prefix))
-        || NAMES.contains(&key)
-        || inherited_by_topics().any(|it| it == key)
+/// Whether a controller needs this setting. Settings that Kafka does not know may belong to a plug-in, so they are
+/// needed if the controller has one.
+fn is_controllers(key: &str, has_plugin: bool) -> bool {
+    // Copied values may refer to the providers, and `next` reads from that file what the operator has accepted.
+    const PREFIXES: [&str; 4] = ["config.providers", "authorizer.", "ssl.", ACCEPT_PREFIX];
+    match role_of(key) {
+        Some(role) => role.is_handed_over(),
+        None if key.starts_with("listener.name.") => false,
+        None => has_plugin || PREFIXES.iter().any(|prefix| key.starts_with(prefix)),
+    }
 }
 
 /// The lines of a configuration for display, without secrets.
@@ -288,6 +264,15 @@ mod tests {
         assert_eq!(controller.get("log.dirs"), Some("/c"));
         assert_eq!(controller.get("log.retention.hours"), broker.get("log.retention.hours"), "topics inherit it");
         assert_eq!(controller.get("log.cleaner.threads"), None);
+    }
+
+    #[test]
+    fn a_policy_takes_its_own_settings_to_the_controller() {
+        let of = |text: &str| BrokerConfig::parse(text).unwrap().of_controller("CONTROLLER").text();
+        let others = "zookeeper.auth.sasl.file=f\nlistener.name.out.ssl.client.auth=none\nnum.io.threads=2\n";
+        let policy = "create.topic.policy.class.name=a.Policy\npolicy.replicas.min=3\n";
+        assert_eq!(of(&format!("{others}{policy}")), policy);
+        assert_eq!(of(&format!("{others}policy.replicas.min=3")), "");
     }
 
     #[test]

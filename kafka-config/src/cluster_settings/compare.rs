@@ -1,0 +1,194 @@
+//! Compares the controllers' settings with the brokers'.
+//!
+//! | the brokers | the controllers | result |
+//! | --- | --- | --- |
+//! | anything | set a value, and accept the setting by name | nothing |
+//! | have a Java class | anything else | [`MismatchKind::Unloadable`] |
+//! | disagree, or one overrides the cluster's dynamic default | anything else | [`MismatchKind::BrokersDisagree`] |
+//! | agree | have another value | [`MismatchKind::Differs`] |
+//! | hide their value | lack the setting | [`MismatchKind::Differs`] |
+//! | hide their value | have a value | [`MismatchKind::Unverified`] |
+//! | agree | have the same value | nothing |
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use super::role::Role;
+use super::values::{
+    ACCEPT_PREFIX, ALLOW_EVERYONE, AUTHORIZER, ClusterSettings, SETTINGS, SUPER_USERS, Setting, Value, display,
+    split_users,
+};
+use crate::kraft_mode::removed::advice;
+use crate::{Properties, is_secret};
+
+/// A setting on which the controllers would not act as the brokers do, or may not. It contains no secret.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Mismatch<B> {
+    /// The setting's name.
+    pub setting: &'static str,
+    /// The row of the table.
+    pub kind: MismatchKind,
+    /// The brokers' values for display, each with the brokers that have it; the most common one is first.
+    pub brokers: Vec<(String, Vec<B>)>,
+    /// The controllers' value for display.
+    pub controllers: String,
+    /// The changes to the controllers' file that end the mismatch; none for [`MismatchKind::Unverified`].
+    pub fixes: Vec<Fix>,
+}
+
+/// What is wrong with a setting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MismatchKind {
+    /// The controllers have another value than the brokers.
+    Differs,
+    /// The brokers have different values, so the controllers can't match all of them.
+    BrokersDisagree,
+    /// The brokers load a Java class, which has no effect while our controllers are active.
+    Unloadable,
+    /// Both sides have a value, but one is hidden, so it is not known whether they are the same.
+    Unverified,
+}
+
+/// A change to the controllers' file.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fix {
+    /// Add this line at the end, where it overrides an earlier one with the same key.
+    Add(String),
+    /// Copy the line with this key from a broker's file, because its value is hidden or secret.
+    Copy(&'static str),
+    /// Remove the line with this key.
+    Remove(&'static str),
+}
+
+impl Fix {
+    fn add(key: &str, value: &str) -> Self {
+        Self::Add(Properties::new().with(key, value).text().trim_end().to_owned())
+    }
+}
+
+impl fmt::Display for Fix {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Add(line) => write!(f, "add `{line}`"),
+            Self::Copy(key) => write!(f, "copy {key} from a broker's file"),
+            Self::Remove(key) => write!(f, "remove the line with {key}"),
+        }
+    }
+}
+
+/// Every mismatch between these brokers and the controllers, ordered by setting. `B` identifies a broker. Without
+/// brokers nothing is compared, so the caller must report those that it could not ask.
+pub fn compare<B: Clone>(brokers: &[(B, &ClusterSettings)], controllers: &ClusterSettings) -> Vec<Mismatch<B>> {
+    let compared = SETTINGS.iter().filter(|setting| !controllers.accepts(setting));
+    compared.filter_map(|setting| compare_setting(setting, brokers, controllers)).collect()
+}
+
+/// The brokers that have the same value.
+struct Group<'a, B> {
+    value: Value<'a>,
+    brokers: Vec<B>,
+}
+
+fn compare_setting<B: Clone>(
+    setting: &Setting,
+    brokers: &[(B, &ClusterSettings)],
+    controllers: &ClusterSettings,
+) -> Option<Mismatch<B>> {
+    let ours = controllers.value(setting);
+    let brokers: Vec<_> = brokers.iter().filter(|(_, broker)| applies(setting, broker, controllers)).collect();
+    let groups = group_by_value(setting, &brokers);
+    // Where some brokers' files reveal a value that the others hide, that value is the best guess.
+    let theirs = &groups.iter().find(|group| group.value.normalized.is_some()).or(groups.first())?.value;
+    let is_overridden = brokers.iter().any(|(_, broker)| broker.overrides_cluster_default(setting));
+    let any_hidden = groups.iter().any(|group| group.value.normalized.is_none()) || ours.normalized.is_none();
+    let with_acceptance = |value: &Value<'_>| {
+        vec![fix_to(setting, value, &ours), Fix::add(&format!("{ACCEPT_PREFIX}{}", setting.name), "true")]
+    };
+    let set = groups.iter().map(|group| &group.value).find(|value| value.key.is_some());
+    let (kind, fixes) = match set {
+        Some(class) if setting.role == Role::Plugin => (MismatchKind::Unloadable, with_acceptance(class)),
+        _ if setting.name == SUPER_USERS => match fix_super_users(&groups, &ours) {
+            Some(fix) => (MismatchKind::Differs, vec![fix]),
+            None if any_hidden => (MismatchKind::Unverified, Vec::new()),
+            None => return None,
+        },
+        Some(set) if is_overridden || disagree(&groups) => {
+            let has_default = !setting.default.is_empty();
+            (MismatchKind::BrokersDisagree, with_acceptance(if has_default { theirs } else { set }))
+        }
+        _ if differs(setting, theirs, &ours) => (MismatchKind::Differs, vec![fix_to(setting, theirs, &ours)]),
+        _ if any_hidden => (MismatchKind::Unverified, Vec::new()),
+        _ => return None,
+    };
+    let shown = |value: &Value<'_>| display(setting, value.normalized.clone());
+    let brokers = groups.iter().map(|group| (shown(&group.value), group.brokers.clone())).collect();
+    Some(Mismatch { setting: setting.name, kind, brokers, controllers: shown(&ours), fixes })
+}
+
+/// Whether this broker's value of the setting has any effect.
+fn applies(setting: &Setting, broker: &ClusterSettings, controllers: &ClusterSettings) -> bool {
+    if [AUTHORIZER, SUPER_USERS, ALLOW_EVERYONE].contains(&setting.name) {
+        let Some(authorizer) = SETTINGS.iter().find(|it| it.name == AUTHORIZER) else { return true };
+        let is_declined = controllers.value(authorizer).written == Some("");
+        let has_authorizer = broker.value(authorizer).normalized.is_none_or(|class| !class.is_empty());
+        return !is_declined && (has_authorizer || setting.name == AUTHORIZER);
+    }
+    // The restart into KRaft mode drops or raises what Kafka 4 refuses, and so does the hand-over.
+    let ours = controllers.value(setting).normalized.unwrap_or_default();
+    !(broker.is_in_kraft_mode && advice(setting.name, &ours).is_some())
+}
+
+/// The largest group is first.
+fn group_by_value<'a, B: Clone>(setting: &Setting, brokers: &[&(B, &'a ClusterSettings)]) -> Vec<Group<'a, B>> {
+    let mut groups = BTreeMap::new();
+    for (id, broker) in brokers {
+        let value = broker.value(setting);
+        // The controllers can't see that a hidden value is the default, so `preflight` must not rely on that either.
+        let is_explicit = setting.role == Role::Hidden && value.key.is_some();
+        let group = groups.entry((value.normalized.clone(), is_explicit));
+        group.or_insert_with(|| Group { value, brokers: Vec::new() }).brokers.push(id.clone());
+    }
+    let mut groups: Vec<_> = groups.into_values().collect();
+    groups.sort_by_key(|group| Reverse(group.brokers.len()));
+    groups
+}
+
+/// A hidden value may equal any other that is set.
+fn disagree<B>(groups: &[Group<'_, B>]) -> bool {
+    let known = groups.iter().filter(|group| group.value.normalized.is_some()).count();
+    known > 1 || (groups.len() > 1 && groups.iter().any(|group| group.value.key.is_none()))
+}
+
+fn differs(setting: &Setting, theirs: &Value<'_>, ours: &Value<'_>) -> bool {
+    let may_be_hidden = setting.role == Role::Hidden || theirs.normalized.is_none();
+    let is_missing = may_be_hidden && theirs.key.is_some() && ours.key.is_none();
+    is_missing || matches!((&theirs.normalized, &ours.normalized), (Some(theirs), Some(ours)) if theirs != ours)
+}
+
+/// How the controllers get the value `theirs`. The line is spelled as in the brokers' files, unless the controllers
+/// have a synonym that would override it.
+fn fix_to(setting: &Setting, theirs: &Value<'_>, ours: &Value<'_>) -> Fix {
+    let rank = |key: Option<&str>| setting.keys.iter().position(|it| Some(*it) == key).unwrap_or(usize::MAX);
+    match (theirs.key, theirs.written, theirs.normalized.as_deref()) {
+        (None, _, Some("")) | (Some(_), Some(""), _) if ours.key.is_some() => {
+            Fix::Remove(ours.key.unwrap_or(setting.name))
+        }
+        (Some(key), ..) if is_secret(key) => Fix::Copy(key),
+        (Some(key), Some(written), _) if rank(theirs.key) <= rank(ours.key) => Fix::add(key, written),
+        (_, _, Some(normalized)) => Fix::add(setting.name, normalized),
+        (key, _, None) => Fix::Copy(key.unwrap_or(setting.name)),
+    }
+}
+
+/// The controllers need the super users of every broker. They may have more, such as their own user.
+fn fix_super_users<B>(groups: &[Group<'_, B>], ours: &Value<'_>) -> Option<Fix> {
+    if ours.key.is_none() && groups.iter().any(|group| group.value.normalized.is_none()) {
+        return Some(Fix::Copy(SUPER_USERS));
+    }
+    let present: BTreeSet<&str> = split_users(ours.normalized.as_deref()?).collect();
+    let theirs = groups.iter().filter_map(|group| group.value.normalized.as_deref()).flat_map(split_users);
+    let all: BTreeSet<&str> = theirs.chain(present.iter().copied()).collect();
+    let is_missing = ours.key.is_none() && groups.iter().any(|group| group.value.key.is_some());
+    (is_missing || all != present).then(|| Fix::add(SUPER_USERS, &Vec::from_iter(all).join(";")))
+}

@@ -1,0 +1,87 @@
+//! Which process acts on each setting: `data/setting-roles.tsv`.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+pub(super) const TABLE: &str = include_str!("../../data/setting-roles.tsv");
+
+/// A test checks that every line parses, so no row is lost here.
+static ROLES: LazyLock<BTreeMap<&'static str, SettingRole>> =
+    LazyLock::new(|| TABLE.lines().skip(1).filter_map(parse_row).map(|row| (row.name, row)).collect());
+
+/// Which process acts on a broker setting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// The controller decides by it: ours, and then Kafka's.
+    Controller,
+    /// The same, but brokers report only that they have it, and not its value (`KafkaConfig.maybeSensitive`).
+    Hidden,
+    /// Topics inherit it. Brokers apply their own value; the controller validates a topic's configs against its value,
+    /// and returns that in the response to CreateTopics (`ControllerConfigurationValidator`).
+    TopicDefault,
+    /// A Java class that Kafka's controllers load, and ours can't.
+    Plugin,
+    /// Only Kafka 4's controllers act on it: they validate the configs of groups against it (`GroupConfig.validate`).
+    Kafka4,
+    /// A controller may have another value than the brokers. Kafka's controllers get the value from our file.
+    Own,
+    /// It configures the process that has it, such as its addresses, threads and connections.
+    Process,
+    /// Only brokers use it.
+    Broker,
+}
+
+impl Role {
+    /// Whether the controllers must have the brokers' value.
+    pub fn is_compared(self) -> bool {
+        !matches!(self, Self::Own | Self::Process | Self::Broker)
+    }
+
+    /// Whether it is copied into the configuration of Kafka's controllers.
+    pub fn is_handed_over(self) -> bool {
+        !matches!(self, Self::Process | Self::Broker)
+    }
+}
+
+/// A row of the table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SettingRole {
+    /// The setting's name.
+    pub name: &'static str,
+    /// Which process acts on it.
+    pub role: Role,
+    /// What a controller decides by it, in Markdown; empty if the role says everything.
+    pub decides: &'static str,
+}
+
+/// Every broker setting of Kafka 3.9, and those of its authorizers, ordered by name.
+pub fn roles() -> impl Iterator<Item = SettingRole> {
+    ROLES.values().copied()
+}
+
+/// The role of the setting with exactly this name; `None` if Kafka 3.9 has no such setting.
+pub fn role_of(name: &str) -> Option<Role> {
+    ROLES.get(name).map(|row| row.role)
+}
+
+/// Whether the controllers must have the brokers' value of this setting.
+pub fn is_compared(name: &str) -> bool {
+    role_of(name).is_some_and(Role::is_compared)
+}
+
+fn parse_row(line: &'static str) -> Option<SettingRole> {
+    let mut columns = line.split('\t');
+    let name = columns.next()?;
+    let role = match columns.next()? {
+        "controller" => Role::Controller,
+        "hidden" => Role::Hidden,
+        "topic-default" => Role::TopicDefault,
+        "plugin" => Role::Plugin,
+        "kafka-4" => Role::Kafka4,
+        "own" => Role::Own,
+        "process" => Role::Process,
+        "broker" => Role::Broker,
+        _ => return None,
+    };
+    Some(SettingRole { name, role, decides: columns.next().unwrap_or_default() })
+}

@@ -1,0 +1,232 @@
+//! The values that one broker or controller has for the compared settings.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::LazyLock;
+
+use super::role::{Role, is_compared, role_of, roles};
+use crate::definitions::{ConfigDefs, in_units_of_topics};
+use crate::is_secret;
+use crate::providers::has_reference;
+
+/// With this prefix before a setting's name, and the value `true`, the controllers' file accepts that its value of that
+/// setting is not the brokers'.
+pub const ACCEPT_PREFIX: &str = "zk2kraft.accept.";
+
+pub(super) const AUTHORIZER: &str = "authorizer.class.name";
+pub(super) const SUPER_USERS: &str = "super.users";
+pub(super) const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+const TIMESTAMP_DIFFERENCE: &str = "log.message.timestamp.difference.max.ms";
+
+/// Settings that fall back to another one, apart from the synonyms of topic configs
+/// (`KafkaConfig.delegationTokenSecretKey`, `logMessageTimestampBeforeMaxMs`).
+const FALLBACKS: [[&str; 2]; 3] = [
+    ["delegation.token.secret.key", "delegation.token.master.key"],
+    ["log.message.timestamp.after.max.ms", TIMESTAMP_DIFFERENCE],
+    ["log.message.timestamp.before.max.ms", TIMESTAMP_DIFFERENCE],
+];
+
+/// Every compared setting once, under the first of its names.
+pub(super) static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
+    let all = roles().filter(|row| row.role.is_compared()).map(|row| Setting::named(row.name, row.role));
+    let all: Vec<Setting> = all.collect();
+    let synonyms = all.iter().flat_map(|setting| setting.keys.iter().skip(1)).copied();
+    // Topics have a config of their own for this one.
+    let synonyms: BTreeSet<&str> = synonyms.filter(|key| *key != TIMESTAMP_DIFFERENCE).collect();
+    all.into_iter().filter(|setting| !synonyms.contains(setting.name)).collect()
+});
+
+/// A compared setting. It may have several keys, such as `log.retention.ms` and `log.retention.hours`.
+#[derive(Debug)]
+pub(super) struct Setting {
+    pub(super) name: &'static str,
+    pub(super) role: Role,
+    /// The name, then its synonyms. The first one that is set applies.
+    pub(super) keys: Vec<&'static str>,
+    /// The default of Kafka 3.9, normalized; empty if there is none.
+    pub(super) default: String,
+}
+
+impl Setting {
+    fn named(name: &'static str, role: Role) -> Self {
+        let inherited = ConfigDefs::topic().iter().find(|def| def.synonyms.first() == Some(&name));
+        let keys = match FALLBACKS.iter().find(|keys| keys[0] == name) {
+            Some(keys) => keys.to_vec(),
+            None => inherited.map_or_else(|| vec![name], |def| def.synonyms.clone()),
+        };
+        let default = match inherited.or_else(|| ConfigDefs::broker().get(name)) {
+            Some(def) => def.default.unwrap_or_default(),
+            None if name == ALLOW_EVERYONE => "false",
+            None => "",
+        };
+        let mut setting = Self { name, role, keys, default: String::new() };
+        setting.default = setting.normalize(name, default);
+        setting
+    }
+
+    /// One spelling for all values that mean the same, in the unit of the setting's name.
+    fn normalize(&self, key: &str, value: &str) -> String {
+        let value = ConfigDefs::broker().normalize(self.name, &in_units_of_topics(key, value));
+        match self.name {
+            // Every negative time means "for ever" (`KafkaConfig.logRetentionTimeMillis`).
+            "log.retention.ms" if value.starts_with('-') => "-1".to_owned(),
+            ALLOW_EVERYONE => value.to_lowercase(),
+            SUPER_USERS => Vec::from_iter(split_users(&value).collect::<BTreeSet<_>>()).join(";"),
+            // Kafka's two authorizers have the same rules, and a takeover refuses every other class.
+            AUTHORIZER if !value.is_empty() => "an authorizer".to_owned(),
+            _ => value,
+        }
+    }
+
+    /// Its value among these entries.
+    fn value_in<'a>(&self, entries: &'a Entries) -> Value<'a> {
+        match self.keys.iter().find_map(|key| Some((*key, entries.get(key)?))) {
+            None => Value { key: None, written: None, normalized: Some(self.default.clone()) },
+            Some((key, written)) => {
+                let written = written.as_deref();
+                Value { key: Some(key), written, normalized: written.map(|value| self.normalize(key, value)) }
+            }
+        }
+    }
+}
+
+/// The principals in a value of `super.users`.
+pub(super) fn split_users(value: &str) -> impl Iterator<Item = &str> {
+    value.split(';').map(str::trim).filter(|user| !user.is_empty())
+}
+
+/// The value of a setting in one process. It has no `Debug`, because it may be a secret.
+#[derive(Clone)]
+pub(super) struct Value<'a> {
+    /// The key that sets it; `None` if the default applies.
+    pub(super) key: Option<&'static str>,
+    /// The text after that key, if it is known.
+    pub(super) written: Option<&'a str>,
+    /// What it means; `None` if it is set, but hidden.
+    pub(super) normalized: Option<String>,
+}
+
+/// Where a running broker has a value from (`DescribeConfigsResponse.ConfigSource`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// A dynamic config of this broker alone.
+    BrokerOverride,
+    /// A dynamic config of all brokers.
+    ClusterDefault,
+    /// The configuration with which it was started.
+    Static,
+}
+
+/// Values by key; `None` for one that is hidden.
+type Entries = BTreeMap<&'static str, Option<String>>;
+
+/// The values that a broker or a controller has for the settings that they must share. Missing ones have the defaults
+/// of Kafka 3.9.
+///
+/// Dynamic defaults of the cluster don't count: they are in the metadata, where they apply to brokers and controllers
+/// alike, and the values below them apply again as soon as they are deleted.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct ClusterSettings {
+    /// The static values, and the overrides of those by which a controller decides.
+    entries: Entries,
+    overrides: BTreeSet<&'static str>,
+    cluster_defaults: Entries,
+    accepted: BTreeSet<String>,
+    pub(super) is_in_kraft_mode: bool,
+}
+
+/// Shows only the keys, because values may be secrets.
+impl fmt::Debug for ClusterSettings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.entries.keys()).finish()
+    }
+}
+
+impl ClusterSettings {
+    /// Picks them from the settings in a file. A reference that was not resolved counts as a hidden value.
+    pub fn of_file<'a>(file: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        let entry = |(key, value): (&'a str, &'a str)| (key, (!has_reference(value)).then_some(value), Origin::Static);
+        Self::of_broker(file.into_iter().map(entry))
+    }
+
+    /// Picks them from what a running broker reports: each key with its value, unless that is hidden, and its origin.
+    pub fn of_broker<'a>(reported: impl IntoIterator<Item = (&'a str, Option<&'a str>, Origin)>) -> Self {
+        let mut settings = Self::default();
+        for (key, value, origin) in reported {
+            let value = value.map(str::trim);
+            if let Some(name) = key.strip_prefix(ACCEPT_PREFIX).filter(|name| is_compared(name)) {
+                let is_accepted = value.is_some_and(|value| value.eq_ignore_ascii_case("true"));
+                settings.accepted.extend(is_accepted.then(|| name.to_owned()));
+            }
+            settings.is_in_kraft_mode |= key == "process.roles" && value.is_some_and(|roles| !roles.is_empty());
+            let Some(key) = SETTINGS.iter().flat_map(|it| &it.keys).copied().find(|it| *it == key) else { continue };
+            let value = value.map(str::to_owned);
+            match origin {
+                Origin::Static if settings.overrides.contains(key) => {}
+                Origin::Static => drop(settings.entries.insert(key, value)),
+                Origin::ClusterDefault => drop(settings.cluster_defaults.insert(key, value)),
+                // An override of a mere topic default stays in the metadata, and the broker keeps applying it.
+                Origin::BrokerOverride if role_of(key) == Some(Role::TopicDefault) => {}
+                Origin::BrokerOverride => {
+                    settings.overrides.insert(key);
+                    settings.entries.insert(key, value);
+                }
+            }
+        }
+        settings
+    }
+
+    /// The same, with the values that a broker hides taken from its `file`.
+    #[must_use]
+    pub fn revealed_by(mut self, file: &Self) -> Self {
+        for (key, value) in self.entries.iter_mut().filter(|(_, value)| value.is_none()) {
+            *value = file.entries.get(key).cloned().flatten();
+        }
+        self
+    }
+
+    /// Only the settings whose values a running broker hides, and the authorizer that they belong to.
+    #[must_use]
+    pub fn hidden_part(mut self) -> Self {
+        self.entries.retain(|key, _| *key == AUTHORIZER || role_of(key) == Some(Role::Hidden));
+        self
+    }
+
+    /// The normalized values that are not the default, by name, for the comparison between controllers. Of a secret it
+    /// says only that it is set.
+    pub fn summary(&self) -> BTreeMap<String, String> {
+        let values = SETTINGS.iter().filter_map(|setting| {
+            let value = self.value(setting).normalized;
+            (value.as_ref() != Some(&setting.default)).then(|| (setting.name.to_owned(), display(setting, value)))
+        });
+        values.chain(self.accepted.iter().map(|name| (format!("{ACCEPT_PREFIX}{name}"), "true".to_owned()))).collect()
+    }
+
+    pub(super) fn value(&self, setting: &Setting) -> Value<'_> {
+        setting.value_in(&self.entries)
+    }
+
+    /// Whether this broker overrides a dynamic default of the cluster with another value. Controllers follow that
+    /// default, whatever their file says.
+    pub(super) fn overrides_cluster_default(&self, setting: &Setting) -> bool {
+        let default = setting.value_in(&self.cluster_defaults);
+        self.overrides.contains(setting.name)
+            && default.key.is_some()
+            && default.normalized != self.value(setting).normalized
+    }
+
+    /// Whether the file sets a value, and accepts that brokers have another one.
+    pub(super) fn accepts(&self, setting: &Setting) -> bool {
+        let is_set = self.value(setting).written.is_some_and(|value| !value.is_empty());
+        is_set && setting.keys.iter().any(|key| self.accepted.contains(*key))
+    }
+}
+
+/// A normalized value for messages.
+pub(super) fn display(setting: &Setting, normalized: Option<String>) -> String {
+    match normalized {
+        Some(value) if value.is_empty() => "none".to_owned(),
+        Some(value) if !is_secret(setting.name) => value,
+        _ => "a hidden value".to_owned(),
+    }
+}
