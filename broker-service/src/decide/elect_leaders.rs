@@ -1,8 +1,11 @@
 //! Elections on request (KIP-460, `ReplicationControlManager.electLeaders`).
 
-use metadata_core::id::PartitionId;
+use std::collections::BTreeMap;
+
+use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::image::{PartitionRegistration, TopicPartition};
-use metadata_core::record::PartitionChangeRecord;
+use metadata_core::log::RECORDS_PER_BATCH_MAX;
+use metadata_core::record::{MetadataRecord, PartitionChangeRecord, ZkMigrationState};
 
 use super::Decided;
 use super::elections::{ClusterFitness, raises_epoch_for_old_brokers};
@@ -52,6 +55,29 @@ pub fn elect_leaders(
         }
     }
     decided
+}
+
+/// Restores preferred leaders without a request. During the migration a broker gets its partitions back only if others
+/// lead more than `imbalance_percent` of them, as under ZooKeeper's controller
+/// (`KafkaController.checkAndTriggerAutoLeaderRebalance`). KRaft has no such threshold.
+pub fn rebalance_leaders(fitness: &ClusterFitness<'_>, imbalance_percent: i32) -> Vec<MetadataRecord> {
+    let has_threshold = fitness.image.zk_migration_state() == ZkMigrationState::Migration;
+    let mut by_preferred: BTreeMap<NodeId, (i64, Vec<_>)> = BTreeMap::new();
+    for (place, now) in fitness.image.topics().all_partitions() {
+        let Some(preferred) = now.replicas.first().copied() else { continue };
+        let (count, led_by_others) = by_preferred.entry(preferred).or_default();
+        *count += 1;
+        if now.leader != Some(preferred) {
+            led_by_others.push((place, now));
+        }
+    }
+    let imbalanced = by_preferred.into_values().filter(|(count, led_by_others)| {
+        let lost = i64::try_from(led_by_others.len()).unwrap_or(i64::MAX);
+        !has_threshold || lost.saturating_mul(100) > count * i64::from(imbalance_percent)
+    });
+    let partitions = imbalanced.flat_map(|(_, led_by_others)| led_by_others);
+    let changes = partitions.filter_map(|(place, now)| elected(fitness, Wanted::Preferred, place, now).ok());
+    changes.map(MetadataRecord::from).take(RECORDS_PER_BATCH_MAX).collect()
 }
 
 fn elected(

@@ -173,12 +173,13 @@ impl BrokerService {
     /// ones, restores preferred leaders, and deletes expired delegation tokens. Runs until it is dropped, or the log
     /// has stopped.
     pub async fn run(&self) {
+        let admin = &self.options.admin;
         let brokers =
             async { tokio::join!(self.lifecycle.watch(self.options.broker_session), self.partitions.watch()) };
         tokio::select! {
             _ = brokers => {}
             () = self.admin.watch() => {}
-            () = self.partitions.balance(self.options.admin.leader_balance_every) => {}
+            () = self.partitions.balance(admin.leader_balance_every, admin.leader_imbalance_percent) => {}
             () = self.partitions.follow_disks(&self.options.deliveries) => {}
             () = self.acquaint() => {}
         }

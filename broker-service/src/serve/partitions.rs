@@ -26,7 +26,7 @@ use crate::channel::{Deliveries, Delivery};
 use crate::convert::{broker, brokers, from_kafka, node, to_kafka};
 use crate::decide::alter_partition::{self, Outcome, alter_partitions};
 use crate::decide::assign_directories::assign_directories;
-use crate::decide::elect_leaders::{Wanted, elect_leaders};
+use crate::decide::elect_leaders::rebalance_leaders;
 use crate::decide::elections::{ClusterFitness, Elections, alive_in_zookeeper, may_need_elections};
 use crate::decide::failed_directories::follow_offline_replicas;
 use crate::decide::{Decided, producer_ids};
@@ -192,14 +192,14 @@ impl Partitions {
     }
 
     /// Periodically restores preferred leaders where possible, while this controller leads. Runs until it is dropped.
-    pub(super) async fn balance(&self, every: Option<Duration>) {
+    pub(super) async fn balance(&self, every: Option<Duration>, imbalance_percent: i32) {
         let Some(every) = every else { return std::future::pending().await };
         loop {
             tokio::time::sleep(every).await;
             let decide = |image: &_| {
                 let there = alive(&self.migration, image);
                 let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
-                let Decided { records, .. } = elect_leaders(&fitness, Wanted::Preferred, None);
+                let records = rebalance_leaders(&fitness, imbalance_percent);
                 let answer = records.len();
                 Ok(Decided { records, answer })
             };

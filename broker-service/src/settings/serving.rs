@@ -80,6 +80,9 @@ impl ServingSettings {
         } else if let Some(seconds) = positive(properties, "leader.imbalance.check.interval.seconds")? {
             admin.leader_balance_every = Some(Duration::from_secs(seconds));
         }
+        if let Some(percent) = value(properties, "leader.imbalance.per.broker.percentage")? {
+            admin.leader_imbalance_percent = percent;
+        }
         if let Some(enable) = value(properties, "unclean.leader.election.enable")? {
             admin.unclean_elections.by_default = enable;
         }
@@ -200,6 +203,9 @@ fn tokens(properties: &Properties) -> Result<Option<TokenSettings>, ConfigError>
 
 #[cfg(test)]
 mod tests {
+    use kafka_config::cluster_settings::{Role, SettingRole, roles};
+    use kafka_config::definitions::ConfigType;
+
     use super::*;
     use crate::serve::UncleanElections;
 
@@ -247,6 +253,30 @@ mod tests {
         assert!(!none.says_who_judges);
         let nobody = read("authorizer.class.name=").unwrap();
         assert!(nobody.says_who_judges && nobody.admin.authorizer.is_none());
+    }
+
+    #[test]
+    fn every_setting_that_the_table_gives_to_our_controller_changes_what_it_does() {
+        // Some settings apply only together with an authorizer or a key for tokens.
+        let base = format!("authorizer.class.name={}\ndelegation.token.secret.key=k\n", KNOWN_AUTHORIZERS[0]);
+        for SettingRole { name, role, .. } in roles().filter(|row| row.role.is_compared()) {
+            let def = ConfigDefs::broker().get(name);
+            let (base, value) = match (name, def.map(|def| (def.config_type, def.default))) {
+                ("authorizer.class.name", _) => ("", KNOWN_AUTHORIZERS[0]),
+                ("delegation.token.secret.key" | "delegation.token.master.key", _) => ("", "k"),
+                ("super.users", _) => (&base[..], "User:admin"),
+                (_, Some((ConfigType::Boolean, Some("true")))) => ("", "false"),
+                (_, Some((ConfigType::Boolean, _)) | None) => (&base[..], "true"),
+                (_, Some((ConfigType::Class, _))) => ("", "a.Class"),
+                (_, Some((ConfigType::Double | ConfigType::List | ConfigType::String, Some(default)))) => ("", default),
+                ("log.segment.bytes", _) => ("", "70"),
+                _ => (&base[..], "7"),
+            };
+            let with = read(&format!("{base}{name}={value}")).unwrap();
+            let acts = with.admin != read(base).unwrap().admin;
+            assert_eq!(acts, !matches!(role, Role::Plugin | Role::Kafka4), "{name}");
+            assert_eq!(with.notes.is_empty(), role != Role::Plugin, "{name}");
+        }
     }
 
     #[test]

@@ -45,3 +45,21 @@ fn leaders_are_elected_where_they_are_needed_and_can_be() {
     assert_eq!(told, [1, 2, 3, 4, 5], "partition 0 needs none, so it is not reported");
     assert_eq!(all.records.len(), 1);
 }
+
+#[test]
+fn during_the_migration_leaders_are_restored_only_above_the_threshold() {
+    // Broker 1 has lost one of its four partitions, and broker 2 its only one.
+    let partitions = (0..4).map(|number| partition(number, &[1, 2], &[1, 2], if number == 0 { 2 } else { 1 }));
+    let partitions = partitions.chain([partition(4, &[2, 1], &[2, 1], 1)]).map(MetadataRecord::from);
+    let records: Vec<_> = [broker(1).into(), broker(2).into()].into_iter().chain(partitions).collect();
+    for (state, percent, restored) in [
+        (ZkMigrationState::Migration, 24, 2),
+        (ZkMigrationState::Migration, 25, 1),
+        (ZkMigrationState::Migration, 100, 0),
+        (ZkMigrationState::PostMigration, 100, 2),
+    ] {
+        let image = image(state, records.clone());
+        let changes = rebalance_leaders(&ClusterFitness { image: &image, in_zookeeper: None }, percent);
+        assert_eq!(changes.len(), restored, "{state} {percent}");
+    }
+}

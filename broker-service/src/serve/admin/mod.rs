@@ -55,6 +55,9 @@ pub struct AdminOptions {
     /// How often the preferred leader is restored where it could lead but does not
     /// (`leader.imbalance.check.interval.seconds`); `None` for never (`auto.leader.rebalance.enable`).
     pub leader_balance_every: Option<Duration>,
+    /// During the migration, how many percent of its partitions a broker must have lost before they are restored:
+    /// `leader.imbalance.per.broker.percentage`.
+    pub leader_imbalance_percent: i32,
     /// For how long a client can accumulate unused quota (`controller_mutation_rate`) and spend it at once:
     /// `controller.quota.window.num` times `controller.quota.window.size.seconds`.
     pub mutation_burst: Duration,
@@ -72,6 +75,7 @@ impl Default for AdminOptions {
             controllers: BTreeSet::new(),
             delete_topics: true,
             leader_balance_every: Some(Duration::from_secs(300)),
+            leader_imbalance_percent: 10,
             mutation_burst: Duration::from_secs(11),
             unclean_elections: UncleanElections::default(),
         }
