@@ -1,6 +1,6 @@
 //! Whether every controller of the quorum is ready for the migration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use metadata_core::controllers::{ControllerAnnouncement, ZooKeeperFingerprint};
@@ -8,7 +8,7 @@ use metadata_core::id::NodeId;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 
 /// Why a controller keeps the migration waiting.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum UnreadyControllerReason {
     /// It is a voter, but has not announced itself.
@@ -29,6 +29,8 @@ pub enum UnreadyControllerReason {
         /// This controller's.
         expected: ZooKeeperFingerprint,
     },
+    /// As the leader it would decide by other settings than this controller: a phrase for each setting.
+    OtherSettings(Vec<String>),
     /// It can't reach ZooKeeper.
     ZooKeeperOutOfReach,
     /// This controller itself is not a voter of the quorum, according to the log.
@@ -58,6 +60,11 @@ impl fmt::Display for UnreadyControllerReason {
             Self::OtherZooKeeper { theirs: None, .. } => {
                 f.write_str("has no ZooKeeper settings: use the same configuration on all controllers")
             }
+            Self::OtherSettings(differences) => write!(
+                f,
+                "has other settings than this controller ({}): use the same configuration on all controllers",
+                differences.join(", ")
+            ),
             Self::ZooKeeperOutOfReach => {
                 f.write_str("can't reach ZooKeeper: fix its connection, because it could not continue the migration")
             }
@@ -67,7 +74,7 @@ impl fmt::Display for UnreadyControllerReason {
 }
 
 /// A controller that keeps the migration waiting.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnreadyController {
     /// The controller's id.
     pub id: NodeId,
@@ -110,8 +117,30 @@ pub fn unready_controllers(
         };
         unready.extend(reasons.into_iter().map(|reason| UnreadyController { id: *id, reason }));
     }
+    unready.extend(controllers_with_other_settings(voters, expected.id));
     unready.sort_by_key(|controller| controller.id);
     unready
+}
+
+/// The voters that announce other settings than voter `own`. Only the leader's settings are compared with the brokers',
+/// so this makes that comparison hold for whichever controller leads later.
+pub fn controllers_with_other_settings(
+    voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
+    own: NodeId,
+) -> Vec<UnreadyController> {
+    let Some(Some(ControllerAnnouncement { settings: ours, .. })) = voters.get(&own) else { return Vec::new() };
+    let differing = voters.iter().filter_map(|(id, announcement)| {
+        let theirs = &announcement.as_ref()?.settings;
+        let names: BTreeSet<&String> = ours.keys().chain(theirs.keys()).collect();
+        let differences = names.into_iter().filter(|name| ours.get(*name) != theirs.get(*name)).map(|name| {
+            let [theirs, ours] = [theirs, ours].map(|values| values.get(name).map_or("the default", String::as_str));
+            format!("{name} is {theirs} there and {ours} here")
+        });
+        let differences: Vec<String> = differences.collect();
+        (!differences.is_empty())
+            .then_some(UnreadyController { id: *id, reason: UnreadyControllerReason::OtherSettings(differences) })
+    });
+    differing.collect()
 }
 
 fn unready_reasons(
@@ -149,6 +178,7 @@ mod tests {
             metadata_versions: MetadataVersionRange::production(),
             zookeeper_fingerprint: Some(ZooKeeperFingerprint::of_digest([1; 32])),
             zookeeper_reachable: Some(true),
+            settings: Default::default(),
         }
     }
 
@@ -174,11 +204,15 @@ mod tests {
         let mine = ZooKeeperFingerprint::of_digest([1; 32]);
         let too_old = Reason::OtherMetadataVersion { supported: old, expected: MetadataVersion::V3_9_IV0 };
         let strange = |theirs| Reason::OtherZooKeeper { theirs, expected: mine };
-        let table: [(Option<ControllerAnnouncement>, Vec<Reason>); 9] = [
+        let table: [(Option<ControllerAnnouncement>, Vec<Reason>); 10] = [
             (Some(announcement()), vec![]),
             (None, vec![Reason::NoInformation]),
             (Some(ControllerAnnouncement { migration_enabled: false, ..announcement() }), vec![Reason::WithoutTheFlag]),
-            (Some(ControllerAnnouncement { metadata_versions: old, ..announcement() }), vec![too_old]),
+            (Some(ControllerAnnouncement { metadata_versions: old, ..announcement() }), vec![too_old.clone()]),
+            (
+                Some(ControllerAnnouncement { settings: [("a".to_owned(), "4".to_owned())].into(), ..announcement() }),
+                vec![Reason::OtherSettings(vec!["a is 4 there and the default here".to_owned()])],
+            ),
             (
                 Some(ControllerAnnouncement { zookeeper_fingerprint: Some(elsewhere), ..announcement() }),
                 vec![strange(Some(elsewhere))],
@@ -195,6 +229,7 @@ mod tests {
                     metadata_versions: old,
                     zookeeper_fingerprint: None,
                     zookeeper_reachable: Some(false),
+                    settings: Default::default(),
                 }),
                 vec![Reason::WithoutTheFlag, too_old, strange(None), Reason::ZooKeeperOutOfReach],
             ),

@@ -23,7 +23,10 @@ mod sessions;
 mod settings;
 mod view;
 
-pub use controllers::{ExpectedOfControllers, UnreadyController, UnreadyControllerReason, unready_controllers};
+pub use controllers::{
+    ExpectedOfControllers, UnreadyController, UnreadyControllerReason, controllers_with_other_settings,
+    unready_controllers,
+};
 pub use departure::Departure;
 pub use facts::{BrokerFacts, BrokerMode, Known, RegisteredAs};
 pub use incarnation::{watched_czxid, watched_incarnation};

@@ -35,6 +35,7 @@ mod report;
 pub mod roll;
 mod rollback;
 mod serve;
+mod settings;
 mod takeover;
 pub mod words;
 
@@ -68,5 +69,6 @@ pub use self::rollback::another_try::set_aside;
 pub use self::rollback::report::{RollbackReport, RollbackStep};
 pub use self::rollback::seal::{ROLLBACK_FILE, Seal};
 pub use self::rollback::{Ending, RollbackOrder, nothing_to_roll_back, rollback_for_others, rollback_on_disk, sealed};
+pub use self::settings::setting_findings;
 pub use self::takeover::GoOrder;
 pub use self::takeover::go::GoReport;

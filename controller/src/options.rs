@@ -68,7 +68,7 @@ impl ControllerOptions {
     /// How the log in `data_dir` is opened.
     pub(crate) fn log_options(&self, data_dir: &DataDir) -> KraftLogOptions {
         let mut options = KraftLogOptions::new(&data_dir.path, data_dir.node_id, &data_dir.cluster_id);
-        options.announcement = announcement(&self.settings);
+        options.announcement = announcement(&self.settings, self.brokers.as_ref());
         options.peers = self.peers.clone();
         options
     }

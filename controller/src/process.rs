@@ -47,7 +47,7 @@ use crate::failure::Failure;
 use crate::hand_over::quorum_seal::open_again;
 use crate::hand_over::{HandedOver, Successor};
 use crate::monitoring::Scrapers;
-use crate::options::ControllerOptions;
+use crate::options::{ControllerOptions, ServeBrokers};
 use crate::quorum::{QuorumReport, lead, members_unchanged, why_nobody_leads};
 use crate::report::chronicle::Chronicle;
 use crate::report::measured::Measured;
@@ -61,6 +61,7 @@ use crate::report::{
 use crate::roll::{Permits, Restarts};
 use crate::rollback::seal::Seal;
 use crate::rollback::{GivingBack, follow_seal};
+use crate::settings::SettingsCheck;
 use crate::takeover::{Takeover, Verdict};
 
 /// How long dual-write may take to settle what is in flight, before a comparison gives up.
@@ -112,12 +113,13 @@ fn enabled(settings: &ZkSettings) -> bool {
     settings.migration_enable.unwrap_or(true)
 }
 
-pub(crate) fn announcement(settings: &ZkSettings) -> ControllerAnnouncement {
+pub(crate) fn announcement(settings: &ZkSettings, brokers: Option<&ServeBrokers>) -> ControllerAnnouncement {
     ControllerAnnouncement {
         migration_enabled: enabled(settings),
         metadata_versions: MetadataVersionRange::production(),
         zookeeper_fingerprint: Some(settings.fingerprint()),
         zookeeper_reachable: None,
+        settings: brokers.map(|brokers| brokers.agreed.file.cluster.summary()).unwrap_or_default(),
     }
 }
 
@@ -171,6 +173,8 @@ pub struct Controller {
     pub(crate) takeover: Option<Arc<watch::Sender<Option<Verdict>>>>,
     /// How brokers were before their restart; `None` if this controller serves none.
     pub(crate) restarts: Option<Restarts>,
+    /// Compares this controller's settings with the brokers'; `None` if it serves none.
+    pub(crate) settings_check: Option<Arc<SettingsCheck>>,
     /// Which brokers operators are about to restart.
     pub(crate) permits: Permits,
     /// The clients of `/metrics` that a hand-over waits for.
@@ -179,6 +183,7 @@ pub struct Controller {
     pub(crate) successor: Option<Successor>,
     settings: ZkSettings,
     _attended: [Option<Attended>; 5],
+    _comparing_settings: Option<Attended>,
     /// Answers brokers, until the controller stops.
     serving: std::sync::Mutex<Option<(Serving, Attended)>>,
 }
@@ -343,6 +348,9 @@ impl Controller {
         admin.controllers = brokers.iter().flat_map(|brokers| brokers.advertised.keys().copied()).collect();
         let rules = Rules { admin: admin.clone(), serves: brokers.is_some() };
         let restarts = brokers.as_ref().map(|it| Restarts::new(it.channel.clone(), it.inter_broker_listener.clone()));
+        let settings_check = brokers.as_ref().map(|brokers| Arc::new(SettingsCheck::new(brokers)));
+        let comparing_settings =
+            settings_check.clone().map(|check| log.attend("comparing settings", check.watch(Arc::clone(&log))));
         let serving = match brokers {
             Some(brokers) => {
                 let options = ServeOptions {
@@ -415,6 +423,8 @@ impl Controller {
             data_dir,
             connector,
             restarts,
+            settings_check,
+            _comparing_settings: comparing_settings,
             permits: Permits::default(),
             scrapers: Scrapers::default(),
             successor,
@@ -529,7 +539,9 @@ impl Controller {
                 .or(status.reason.as_ref().map(ToString::to_string))
                 .or_else(|| why_nobody_leads(&quorum)),
             decision: status.decision.map(|decision| decision.to_string()),
-            warnings: self.restore_warning(&status).into_iter().chain(status.warnings.iter().cloned()).collect(),
+            warnings: self.with_setting_differences(
+                self.restore_warning(&status).into_iter().chain(status.warnings.iter().cloned()).collect(),
+            ),
             since_ms: Some(self.chronicle.since_ms()),
             waiting_ms: status.waiting.as_ref().map(|waiting| millis(waiting.since.elapsed())),
             next_attempt_ms: status
@@ -699,6 +711,14 @@ impl Controller {
             .next("`zk2kraft go` returns once they have, or once they have their own controller back"));
         }
         let already = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
+        let settings = if already { Vec::new() } else { self.setting_blockers(options.despite_brokers).await };
+        if !settings.is_empty() {
+            return Err(Failure::blocked(
+                "the migration can't be finalized with these settings, and dual-write goes on",
+            )
+            .whys(settings)
+            .next("restart the controllers one by one if you change their file, then run the same command again"));
+        }
         let asked = self.handle.finalize(options).await;
         let asked = asked.map_err(|error| {
             let status = self.watch().borrow().clone();

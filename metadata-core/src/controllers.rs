@@ -55,6 +55,9 @@ pub struct ControllerAnnouncement {
     pub zookeeper_fingerprint: Option<ZooKeeperFingerprint>,
     /// Whether it reached ZooKeeper at the last attempt; `None` if it has not tried or does not announce it.
     pub zookeeper_reachable: Option<bool>,
+    /// The settings by which it would decide as the leader, such as `num.partitions`: normalized, without those that
+    /// have their default, and without secrets.
+    pub settings: BTreeMap<String, String>,
 }
 
 /// How much brokers in ZooKeeper mode have taken of what the active controller sends them.

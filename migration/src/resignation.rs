@@ -41,6 +41,7 @@ mod tests {
                 metadata_versions: MetadataVersionRange::production(),
                 zookeeper_fingerprint: None,
                 zookeeper_reachable,
+                settings: Default::default(),
             })
         };
         let seconds = |seconds| Some(Duration::from_secs(seconds));

@@ -175,6 +175,7 @@ impl KraftLogOptions {
                 metadata_versions: MetadataVersionRange::production(),
                 zookeeper_fingerprint: None,
                 zookeeper_reachable: None,
+                settings: Default::default(),
             },
         }
     }

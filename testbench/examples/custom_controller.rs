@@ -277,6 +277,7 @@ fn announcement() -> ControllerAnnouncement {
         metadata_versions: MetadataVersionRange::production(),
         zookeeper_fingerprint: None,
         zookeeper_reachable: None,
+        settings: Default::default(),
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use clap::Arg;
 use controller::monitoring::{Family, Reading};
+use kafka_config::cluster_settings::{Role, SettingRole, roles};
 use zk2kraft::program::command_line;
 
 use crate::interop::{Shape, shapes};
@@ -35,6 +36,10 @@ pub(crate) fn fragments() -> Vec<Fragment> {
         fragment("docs/claim.md", "claim-table", |root| table_of(root, "fencing/src/claim.rs")),
         fragment("docs/configurations.md", "configurations", |_| configurations()),
         fragment("docs/monitoring.md", "metrics", |_| Ok(metrics())),
+        fragment("docs/settings.md", "decisive-settings", |_| Ok(decisive_settings())),
+        fragment("docs/settings.md", "topic-defaults", |_| Ok(settings_with(Role::TopicDefault))),
+        fragment("docs/settings.md", "kafka-4-settings", |_| Ok(settings_with(Role::Kafka4))),
+        fragment("docs/settings.md", "own-settings", |_| Ok(settings_with(Role::Own))),
     ];
     let program = command_line::<zk2kraft::Verb>("zk2kraft");
     let shared = flags(program.get_arguments());
@@ -89,6 +94,24 @@ fn configurations() -> Result<String, String> {
         "| | what is special | where it is in use |\n| --- | --- | --- |\n{}",
         shapes.iter().map(row).collect::<String>()
     ))
+}
+
+fn decisive_settings() -> String {
+    let rows = roles().filter_map(|SettingRole { name, role, decides }| {
+        let remark = match role {
+            Role::Controller => "",
+            Role::Hidden => "[hidden](#values-that-brokers-hide)",
+            Role::Plugin => "[Java class](#policies)",
+            _ => return None,
+        };
+        Some(format!("| `{name}` | {decides} | {remark} |\n"))
+    });
+    format!("| setting | what it decides | |\n| --- | --- | --- |\n{}", rows.collect::<String>())
+}
+
+fn settings_with(role: Role) -> String {
+    let names: Vec<_> = roles().filter(|row| row.role == role).map(|row| format!("`{}`", row.name)).collect();
+    format!("{}.\n", names.join(",\n"))
 }
 
 fn metrics() -> String {

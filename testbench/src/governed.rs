@@ -110,6 +110,7 @@ impl Governed {
             metadata_versions: MetadataVersionRange::production(),
             zookeeper_fingerprint: None,
             zookeeper_reachable: None,
+            settings: Default::default(),
         };
         let log: Arc<dyn MetadataLog> = Arc::new(self.log.clone());
         let ports = Ports {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kafka_config::SecurityProtocol;
+use kafka_config::cluster_settings::{ClusterSettings, Origin};
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
@@ -30,13 +31,14 @@ const VERSION: i16 = 1;
 /// A preview does not wait any longer.
 const ASKED_WITHIN: Duration = Duration::from_secs(5);
 
-/// Requests all settings of broker `id`, because it is not known in advance which listeners have their own.
+/// Requests all settings of broker `id`, because it is not known in advance which listeners have their own. The
+/// synonyms have the static values that dynamic ones override.
 fn request(id: NodeId) -> DescribeConfigsRequest {
     let asked = DescribeConfigsResource::default()
         .with_resource_type(BROKER)
         .with_resource_name(text(&id.to_string()))
         .with_configuration_keys(None);
-    DescribeConfigsRequest::default().with_resources(vec![asked])
+    DescribeConfigsRequest::default().with_resources(vec![asked]).with_include_synonyms(true)
 }
 
 /// The effective settings, including Kafka's defaults.
@@ -53,11 +55,28 @@ fn described(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, Object
         return Err(undescribed(format!("the controllers may not read the settings ({name})")));
     }
     let configs = results.iter().flat_map(|result| &result.configs);
-    let settings = BrokerSettings::of(configs.filter_map(|config| Some((&config.name[..], config.value.as_deref()?))));
+    let mut settings =
+        BrokerSettings::of(configs.clone().filter_map(|config| Some((&config.name[..], config.value.as_deref()?))));
     if settings == BrokerSettings::default() {
         return Err(undescribed("the controllers may not read any of the settings".to_owned()));
     }
+    let reported = configs.flat_map(|config| {
+        let synonyms = config.synonyms.iter().map(|synonym| (&synonym.name, &synonym.value, synonym.source));
+        synonyms.chain([(&config.name, &config.value, config.config_source)])
+    });
+    let set = reported.filter_map(|(name, value, source)| Some((name.as_str(), value.as_deref(), origin(source)?)));
+    settings.cluster = ClusterSettings::of_broker(set);
     Ok(settings)
+}
+
+/// The origin with this number in `DescribeConfigsResponse.ConfigSource`; `None` for Kafka's defaults.
+fn origin(source: i8) -> Option<Origin> {
+    match source {
+        2 => Some(Origin::BrokerOverride),
+        3 => Some(Origin::ClusterDefault),
+        4 => Some(Origin::Static),
+        _ => None,
+    }
 }
 
 /// Sends the request over an existing connection. A denied response does not mean that the controller was refused: it
@@ -82,7 +101,19 @@ pub async fn describe_broker(
     let host = address.host.clone().ok_or_else(nowhere)?;
     let protocol: SecurityProtocol = address.security_protocol.parse()?;
     let endpoint = Endpoint { host, port, security_protocol: protocol.number() };
-    Ok(described(&asked(&endpoint, security, &request(id)).await?))
+    describe_broker_at(&endpoint, id, security).await
+}
+
+/// The same for a broker that is registered in the log.
+///
+/// # Errors
+/// As [`describe_broker`].
+pub async fn describe_broker_at(
+    endpoint: &Endpoint,
+    id: NodeId,
+    security: &ChannelSecurity,
+) -> Result<Result<BrokerSettings, Objection>, String> {
+    Ok(described(&asked(endpoint, security, &request(id)).await?))
 }
 
 /// The response to a request.
@@ -99,9 +130,6 @@ async fn asked(
     Ok(timeout(ASKED_WITHIN, asked).await.map_err(late)??.results)
 }
 
-/// `ConfigSource.STATIC_BROKER_CONFIG`: the broker was started with it.
-const STATIC: i8 = 4;
-
 /// The settings with which a running broker was started, whatever has replaced them since. The value is `None` if the
 /// broker keeps it secret.
 ///
@@ -112,19 +140,38 @@ pub async fn started_with(
     id: NodeId,
     security: &ChannelSecurity,
 ) -> Result<BTreeMap<String, Option<String>>, String> {
-    let results = asked(endpoint, security, &request(id).with_include_synonyms(true)).await?;
+    let results = asked(endpoint, security, &request(id)).await?;
     described(&results).map_err(|objection| objection.to_string())?;
     let configs = results.into_iter().flat_map(|result| result.configs);
     let synonyms = configs.flat_map(|config| config.synonyms);
-    let given = synonyms.filter(|synonym| synonym.source == STATIC);
+    let given = synonyms.filter(|synonym| origin(synonym.source) == Some(Origin::Static));
     Ok(given.map(|synonym| (synonym.name.to_string(), synonym.value.map(|value| value.to_string()))).collect())
 }
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+    use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
 
     use super::*;
+
+    #[test]
+    fn shared_settings_are_read_with_their_origin_and_hidden_ones_count_as_set() {
+        let config = |name: &str, value: Option<&str>, source| {
+            let config = DescribeConfigsResourceResult::default().with_name(text(name));
+            config.with_value(value.map(text)).with_config_source(source)
+        };
+        let in_file = DescribeConfigsSynonym::default().with_name(text("min.insync.replicas")).with_source(4);
+        let configs = vec![
+            config("min.insync.replicas", Some("3"), 3).with_synonyms(vec![in_file.with_value(Some(text("2")))]),
+            config("super.users", None, 4),
+            config("delegation.token.secret.key", None, 5),
+            // The default of Kafka 4 is not that of 3.9.
+            config("log.message.timestamp.after.max.ms", Some("3600000"), 5),
+        ];
+        let settings = described(&[DescribeConfigsResult::default().with_configs(configs)]).unwrap();
+        let expected = [("min.insync.replicas", "2"), ("super.users", "a hidden value")];
+        assert_eq!(settings.cluster.summary(), expected.map(|(key, value)| (key.to_owned(), value.to_owned())).into());
+    }
 
     #[test]
     fn a_broker_that_does_not_describe_itself_is_not_taken_for_good() {

@@ -48,7 +48,7 @@ pub use self::answers::{ListenerAnswer, try_listener};
 pub use self::ask::{BrokerConnection, ask_broker};
 use self::connection::{Turns, deliver};
 pub use self::delivery::{Deliveries, Delivery, Unanswered};
-pub use self::describe::{describe_broker, started_with};
+pub use self::describe::{describe_broker, describe_broker_at, started_with};
 use self::encoded::Encodings;
 pub use self::followers::{Followable, ask_if_followable};
 pub use self::offline_replicas::OfflineReplicas;

@@ -16,7 +16,7 @@ use super::connection::{ANSWER_BYTES_MAX, allowed, connect};
 use super::describe::settings_of;
 use super::followers::can_follow;
 use super::security::ChannelSecurity;
-use super::settings::{ControllerSettings, objections};
+use super::settings::{ControllerSettings, reasons_against};
 use super::topic_ids::TopicIds;
 use super::trouble::{Pauses, Trouble, Troubles};
 use crate::convert::broker;
@@ -31,13 +31,13 @@ const GOOD_FOR: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub(super) struct Probes {
     tried: Mutex<BTreeMap<NodeId, Probed>>,
-    /// The settings that brokers without migration settings must agree with.
+    /// The settings that brokers must agree with.
     controllers: Arc<ControllerSettings>,
 }
 
 impl TcpBrokerChannel {
-    /// The same, for controllers with these settings: a probe then also reports brokers without migration settings that
-    /// these controllers can't take over ([`objections`]).
+    /// The same, for controllers with these settings: a probe then also reports brokers that these controllers can't
+    /// take over ([`objections`](super::objections)), or whose settings they don't share.
     #[must_use]
     pub fn of_controllers(mut self, settings: ControllerSettings) -> Self {
         self.probes.controllers = Arc::new(settings);
@@ -128,14 +128,14 @@ async fn ask(
     let version = propagate::StopReplicaRequest::VERSION;
     allowed(link.ask(&request, version, own, ANSWER_BYTES_MAX).await?.error_code)?;
     ids.agree(&mut link, own, receiver.id).await?;
-    if receiver.mode != ControllerMode::ZooKeeper {
-        return Ok(());
-    }
-    let found = objections(&settings_of(&mut link, own, receiver.id).await?, controllers);
-    if !found.is_empty() {
-        let all: Vec<_> = found.iter().map(ToString::to_string).collect();
+    let in_migration_mode = receiver.mode != ControllerMode::ZooKeeper;
+    let reasons = reasons_against(&settings_of(&mut link, own, receiver.id).await?, controllers, in_migration_mode);
+    if !reasons.is_empty() {
         // It has accepted the controller, and may be restarted with other settings at any moment.
-        return Err(Trouble::Passing(all.join(", and ")));
+        return Err(Trouble::Passing(reasons.join(", and ")));
+    }
+    if in_migration_mode {
+        return Ok(());
     }
     match metadata {
         Some(metadata) => can_follow(&mut link, own, *metadata).await,
@@ -199,8 +199,12 @@ mod tests {
                 .with_value(Some(text(version)));
             DescribeConfigsResult::default().with_configs(vec![version])
         };
+        let mut without_deletions = with("3.9-IV0");
+        let setting = DescribeConfigsResourceResult::default().with_name(text("delete.topic.enable"));
+        without_deletions.configs.push(setting.with_value(Some(text("false"))).with_config_source(4));
         for (described, why) in [
             (with("3.9-IV0"), None),
+            (without_deletions, Some("add `delete.topic.enable=false`")),
             (with("2.8-IV1"), Some("inter.broker.protocol.version is 2.8-IV1")),
             (DescribeConfigsResult::default().with_error_code(31), Some("DescribeConfigs")),
         ] {

@@ -18,11 +18,12 @@
 //! determine the authenticated user |
 //! | Kerberos at a listener, and the controllers have no keytab there, or other rules for names | brokers and clients
 //! are refused, or are taken for other users |
-//! | an authorizer with its own rules, or any authorizer if the controllers have none | a controller lets clients do
-//! what a broker would deny |
+//! | an authorizer with its own rules | a controller lets clients do what a broker would deny |
 //! | `zookeeper.set.acl`, but the controllers lack it | every client of ZooKeeper can change what the controllers
 //! create there |
 //! | `confluent.tier.enable` | messages of its topics are in an object store, where Apache Kafka can't read them |
+//!
+//! The settings that the controllers must simply share with the brokers are in [`kafka_config::cluster_settings`].
 
 mod kerberos;
 
@@ -30,6 +31,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kafka_config::SecurityProtocol;
+use kafka_config::cluster_settings::{ClusterSettings, MismatchKind, compare};
 
 use super::sasl::{OAUTHBEARER, SaslMechanism};
 use crate::kerberos::{GSSAPI, KerberosService};
@@ -83,7 +85,11 @@ pub const KNOWN_AUTHORIZERS: [&str; 2] =
 
 /// The relevant part of a broker's configuration. Missing settings have Kafka's defaults.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct BrokerSettings(BTreeMap<String, String>);
+pub struct BrokerSettings {
+    effective: BTreeMap<String, String>,
+    /// The settings that controllers must share with the brokers.
+    pub cluster: ClusterSettings,
+}
 
 impl BrokerSettings {
     /// Picks the relevant ones from all settings of a broker. The others, passwords among them, are not kept.
@@ -95,13 +101,14 @@ impl BrokerSettings {
             LOOKED_AT.contains(&key)
                 || (key.starts_with("listener.name.") && of_listener.iter().any(|setting| key.ends_with(setting)))
         };
-        let given = all.into_iter().map(|(key, value)| (key, value.trim()));
-        let kept = given.filter(|(key, value)| matters(key) && !value.is_empty());
-        Self(kept.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+        let given: Vec<_> = all.into_iter().map(|(key, value)| (key, value.trim())).collect();
+        let kept = given.iter().copied().filter(|(key, value)| matters(key) && !value.is_empty());
+        let effective = kept.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        Self { effective, cluster: ClusterSettings::of_file(given) }
     }
 
     fn get(&self, key: &str) -> Option<&str> {
-        self.0.get(key).map(String::as_str)
+        self.effective.get(key).map(String::as_str)
     }
 
     /// The listener that brokers use among themselves, in upper case.
@@ -169,8 +176,6 @@ pub struct ControllerSettings {
     pub kerberos: BTreeMap<String, KerberosService>,
     /// Their configuration file.
     pub file: BrokerSettings,
-    /// Whether `authorizer.class.name` is set, even if it is empty.
-    pub says_who_judges: bool,
 }
 
 /// What keeps a broker from being taken over.
@@ -196,8 +201,6 @@ pub enum Unfit {
     OtherKerberos,
     /// Its authorizer has its own rules.
     AuthorizerUnknown,
-    /// It has an authorizer, but the controllers have none.
-    AuthorizerMissing,
     /// Only brokers can change its znodes, but any client could change those of the controllers.
     ZnodesOpen,
     /// It moves messages to where Apache Kafka can't read them.
@@ -207,7 +210,7 @@ pub enum Unfit {
 impl Unfit {
     /// Whether it also matters for brokers with migration settings, which treat controllers as controllers.
     pub fn matters_in_migration_mode(self) -> bool {
-        matches!(self, Self::AuthorizerUnknown | Self::AuthorizerMissing | Self::ZnodesOpen | Self::TieredStorage)
+        matches!(self, Self::Undescribed | Self::AuthorizerUnknown | Self::ZnodesOpen | Self::TieredStorage)
     }
 }
 
@@ -232,7 +235,7 @@ impl fmt::Display for Objection {
 type Rule = fn(&BrokerSettings, &ControllerSettings) -> Option<(String, String)>;
 
 /// A rule for each row.
-const TABLE: [(Unfit, Rule); 12] = [
+const TABLE: [(Unfit, Rule); 11] = [
     (Unfit::ProtocolTooOld, protocol_too_old),
     (Unfit::ControlPlaneListener, control_plane_listener),
     (Unfit::OtherListener, other_listener),
@@ -242,7 +245,6 @@ const TABLE: [(Unfit, Rule); 12] = [
     (Unfit::LoginUnknown, |broker, ours| mechanism_unknown(broker).or_else(|| builder_unknown(broker, ours))),
     (Unfit::OtherKerberos, kerberos::differs),
     (Unfit::AuthorizerUnknown, authorizer_unknown),
-    (Unfit::AuthorizerMissing, authorizer_missing),
     (Unfit::ZnodesOpen, znodes_open),
     (Unfit::TieredStorage, tiered_storage),
 ];
@@ -251,6 +253,29 @@ const TABLE: [(Unfit, Rule); 12] = [
 pub fn objections(broker: &BrokerSettings, controllers: &ControllerSettings) -> Vec<Objection> {
     let judged = TABLE.iter().filter_map(|(unfit, rule)| Some((*unfit, rule(broker, controllers)?)));
     judged.map(|(unfit, (cause, remedy))| Objection { unfit, cause, remedy }).collect()
+}
+
+/// Why the controller role must not be claimed from this broker: the [`objections`] that matter in its mode, and the
+/// settings that the controllers don't share with it.
+pub(super) fn reasons_against(
+    broker: &BrokerSettings,
+    controllers: &ControllerSettings,
+    in_migration_mode: bool,
+) -> Vec<String> {
+    let objections = objections(broker, controllers).into_iter();
+    let objections = objections.filter(|it| !in_migration_mode || it.unfit.matters_in_migration_mode());
+    let mut reasons: Vec<String> = objections.map(|it| it.to_string()).collect();
+    let mismatches = compare(&[((), &broker.cluster)], &controllers.file.cluster);
+    let blocking = mismatches.iter().filter(|mismatch| mismatch.kind != MismatchKind::Unverified);
+    let fixes: Vec<String> = blocking.flat_map(|mismatch| &mismatch.fixes).map(ToString::to_string).collect();
+    if !fixes.is_empty() {
+        reasons.push(format!(
+            "the controllers would not act on its settings (`zk2kraft preflight` explains why): in their configuration \
+             file {}",
+            fixes.join(", ")
+        ));
+    }
+    reasons
 }
 
 /// From 3.0-IV0 on, brokers ask their controller for producer ids (KIP-730,
@@ -385,15 +410,6 @@ fn authorizer_unknown(broker: &BrokerSettings, _: &ControllerSettings) -> Option
     Some((cause, remedy.to_owned()))
 }
 
-fn authorizer_missing(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
-    let class = broker.get(AUTHORIZER).filter(|_| !controllers.says_who_judges)?;
-    let cause =
-        format!("{AUTHORIZER} is {class}, but the controllers have none: they would let every client do everything");
-    let remedy =
-        format!("set {AUTHORIZER} and super.users in the controllers' configuration file as the brokers have them");
-    Some((cause, remedy))
-}
-
 fn znodes_open(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
     (broker.secures_znodes() && !controllers.file.secures_znodes()).then(|| {
         let cause =
@@ -448,7 +464,7 @@ mod tests {
         let file = BrokerSettings::of([(PROTOCOL_MAP, "IN:SSL"), (CLIENT_AUTH, "Required")]);
         let mutual = ControllerSettings { file, ..tls.clone() };
         let file = BrokerSettings::of([(SET_ACL, "true")]);
-        let guarded = ControllerSettings { file, says_who_judges: true, ..plain.clone() };
+        let guarded = ControllerSettings { file, ..plain.clone() };
         let sasl_ssl = controllers(&[("IN", SecurityProtocol { tls: true, sasl: true })]);
         let file = BrokerSettings::of([("listener.name.in.ssl.client.auth", "REQUIRED")]);
         let both = ControllerSettings { file, ..sasl_ssl.clone() };
@@ -542,7 +558,7 @@ mod tests {
             ),
             ("PLAINTEXT", &[(AUTHORIZER, "org.apache.ranger.Own")], &guarded, &[(Unfit::AuthorizerUnknown, "ranger")]),
             ("PLAINTEXT", &[(AUTHORIZER, own)], &guarded, &[]),
-            ("PLAINTEXT", &[(AUTHORIZER, acl)], &plain, &[(Unfit::AuthorizerMissing, "super.users")]),
+            ("PLAINTEXT", &[(AUTHORIZER, acl)], &plain, &[]),
             ("PLAINTEXT", &[(SET_ACL, "TRUE")], &plain, &[(Unfit::ZnodesOpen, "set zookeeper.set.acl=true")]),
             ("PLAINTEXT", &[(SET_ACL, "true")], &guarded, &[]),
             ("PLAINTEXT", &[(SET_ACL, "false")], &plain, &[]),

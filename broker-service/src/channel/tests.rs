@@ -1,11 +1,13 @@
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use kafka_protocol::messages::leader_and_isr_response::{LeaderAndIsrPartitionError, LeaderAndIsrTopicError};
 use kafka_protocol::messages::{
-    FetchRequest, FetchResponse, LeaderAndIsrRequest, LeaderAndIsrResponse, RequestHeader, ResponseHeader,
-    StopReplicaRequest, StopReplicaResponse, UpdateMetadataRequest, UpdateMetadataResponse,
+    ApiKey, DescribeConfigsResponse, FetchRequest, FetchResponse, LeaderAndIsrRequest, LeaderAndIsrResponse,
+    RequestHeader, ResponseHeader, StopReplicaRequest, StopReplicaResponse, UpdateMetadataRequest,
+    UpdateMetadataResponse,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _};
 use metadata_core::brokers::AssignedTopic;
@@ -24,7 +26,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::convert::from_kafka;
+use crate::convert::{from_kafka, text};
 
 /// A request that is identified by its epoch.
 fn request(epoch: i64) -> BrokerRequest {
@@ -161,7 +163,23 @@ async fn a_dead_broker_holds_up_nobody() {
     assert_eq!(asked(&mut stream).await.unwrap().1, 1);
 }
 
-/// Answers every request with this code, as a StopReplica or UpdateMetadata response. Returns its port, and counts the
+/// Answers a request for a broker's settings with Kafka's defaults. Returns whether `frame` was such a request.
+async fn answer_if_for_settings(stream: &mut TcpStream, frame: &[u8]) -> bool {
+    let header = RequestHeader::decode(&mut Bytes::copy_from_slice(frame), 1).unwrap();
+    if header.request_api_key != ApiKey::DescribeConfigs as i16 {
+        return false;
+    }
+    let setting = DescribeConfigsResourceResult::default().with_name(text("min.insync.replicas"));
+    let result = DescribeConfigsResult::default().with_configs(vec![setting.with_value(Some(text("1")))]);
+    let mut body = BytesMut::new();
+    ResponseHeader::default().with_correlation_id(header.correlation_id).encode(&mut body, 0).unwrap();
+    DescribeConfigsResponse::default().with_results(vec![result]).encode(&mut body, 1).unwrap();
+    stream.write_i32(i32::try_from(body.len()).unwrap()).await.unwrap();
+    stream.write_all(&body).await.unwrap();
+    true
+}
+
+/// Answers every other request with this code, as a StopReplica or UpdateMetadata response. Returns its port, and counts the
 /// requests.
 async fn answers(code: i16) -> (u16, Arc<std::sync::atomic::AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -172,6 +190,9 @@ async fn answers(code: i16) -> (u16, Arc<std::sync::atomic::AtomicUsize>) {
             while let Ok(length) = stream.read_i32().await {
                 let mut bytes = vec![0; usize::try_from(length).unwrap()];
                 stream.read_exact(&mut bytes).await.unwrap();
+                if answer_if_for_settings(&mut stream, &bytes).await {
+                    continue;
+                }
                 let header = RequestHeader::decode(&mut Bytes::from(bytes), 2).unwrap();
                 count.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
                 // Error code, no partitions, no tagged fields: an UpdateMetadata response, plus its length.
@@ -272,6 +293,9 @@ impl Disks {
         while let Ok(length) = stream.read_i32().await {
             let mut bytes = vec![0; usize::try_from(length).unwrap()];
             stream.read_exact(&mut bytes).await.unwrap();
+            if answer_if_for_settings(&mut stream, &bytes).await {
+                continue;
+            }
             let mut bytes = Bytes::from(bytes);
             let header = RequestHeader::decode(&mut bytes, 2).unwrap();
             let mut body = BytesMut::new();

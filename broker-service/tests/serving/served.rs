@@ -103,6 +103,7 @@ impl Served {
             metadata_versions: MetadataVersionRange::production(),
             zookeeper_fingerprint: None,
             zookeeper_reachable: None,
+            settings: Default::default(),
         };
         let ports = Ports {
             log: Arc::<KraftLog>::clone(&log),

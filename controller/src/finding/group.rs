@@ -28,6 +28,7 @@ impl Group<'_> {
     /// The group for a terminal: what it concerns, the cause, and the remedy, each on a line.
     pub fn text(&self) -> String {
         let Self { code, cause, remedy, .. } = self;
+        let [cause, remedy] = [cause, remedy].map(|text| text.replace('\n', "\n    "));
         let remedy = if remedy.is_empty() { String::new() } else { format!("\n    -> {remedy}") };
         format!("{:<7}  {}  {}\n    {cause}{remedy}", code.severity().name(), code.name(), self.whom())
     }

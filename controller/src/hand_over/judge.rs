@@ -75,7 +75,7 @@ fn brokers(image: &MetadataImage, judgement: &mut Judgement) {
         }
     }
     if there == 0 {
-        judgement.notes.push("no broker is running".to_owned());
+        judgement.notes.push("no broker is running, so the controllers' settings were not compared".to_owned());
     }
     judgement.notes.extend(named(fenced).map(|who| format!("{who} fenced: no heartbeat was received lately")));
     let leaderless = image.topics().all_partitions().filter(|(_, partition)| partition.leader.is_none());
@@ -132,6 +132,13 @@ fn successor(standing: &Standing<'_>, judgement: &mut Judgement) {
         ));
     }
     judgement.notes.extend(successor.missing.iter().map(|missing| format!("add to kafka.properties: {missing}")));
+    judgement.notes.extend(successor.plugins().map(|(setting, class)| {
+        format!(
+            "{setting} applies again: put the jar with {class}, built for Kafka {}, into `libs` on every controller's \
+             machine first, because Kafka's controller does not start without it",
+            standing.release
+        )
+    }));
     let principal = match &successor.principal {
         Ok(principal) => principal,
         Err(reason) => return judgement.blockers.push(reason.clone()),

@@ -55,13 +55,14 @@ impl Controller {
     pub async fn hand_over(&self, release: KafkaRelease, dry_run: bool) -> Result<HandOverReport, Failure> {
         leads(&self.log).await?;
         let (image, quorum) = (self.log.image(), self.log.quorum());
-        let Judgement { mut blockers, notes } = judge(&Standing {
+        let Judgement { mut blockers, mut notes } = judge(&Standing {
             image: &image,
             voters: &quorum.members.iter().map(|member| member.id).collect(),
             release,
             successor: self.successor.as_ref(),
             authorizer: self.rules.admin.authorizer.as_ref(),
         });
+        blockers.extend(self.setting_blockers(false).await);
         let silent_max = Duration::from_millis(SILENT_MS);
         let (there, away): (Vec<_>, Vec<_>) =
             quorum.members.iter().partition(|member| member.silent.is_some_and(|silent| silent < silent_max));
@@ -72,6 +73,9 @@ impl Controller {
             members.iter().map(|member| member.id).collect::<BTreeSet<NodeId>>()
         };
         let (there, mut left_behind) = (ids(&there), ids(&away));
+        notes.extend(left_behind.iter().map(|id| {
+            format!("the settings of controller {id} were not compared: check its kafka.properties against the others'")
+        }));
         if !blockers.is_empty() {
             let failure = Failure::blocked("Apache Kafka's controllers can't take over yet, and nothing was changed");
             return Err(failure

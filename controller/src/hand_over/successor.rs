@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use broker_service::Principal;
 use broker_service::settings::ListenerSettings;
 use broker_service::wire::{ClientCertificates, ListenerFiles};
+use kafka_config::cluster_settings::{Role, role_of};
 use kafka_config::private_file::write_private;
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol, Voters};
 use metadata_core::id::NodeId;
@@ -105,6 +106,11 @@ impl Successor {
     pub(super) fn voters(&self) -> BTreeSet<NodeId> {
         let voters = self.properties.get(VOTERS).and_then(|voters| voters.parse::<Voters>().ok());
         voters.unwrap_or_default().0.into_keys().collect()
+    }
+
+    /// The settings that name Java classes which Kafka's controller will load, each with its class.
+    pub(super) fn plugins(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.properties.iter().filter(|(key, _)| role_of(key) == Some(Role::Plugin))
     }
 
     fn certificates(&mut self, files: &ListenerFiles, authorities: Option<&Path>, prefix: &str, data_dir: &Path) {

@@ -14,8 +14,9 @@ const IN_DOUBT: &str = "another controller may be active in ZooKeeper, so no bro
 /// needs a look through the whole image.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HealthReport {
-    /// Why this controller can't do its part now, or, on the leader, which broker does not work with it; `None` while
-    /// all is well. Waiting for a broker or an operator is not such a reason.
+    /// Why this controller can't do its part now, or, on the leader, which broker does not work with it, or which
+    /// settings differ; `None` while all is well.
+    /// Waiting for a broker or an operator is not such a reason.
     pub unfit: Option<String>,
     /// The driver's state, as Kafka spells it.
     pub driver_state: String,
@@ -39,17 +40,25 @@ impl Controller {
         let quorum = self.log.quorum();
         let (log_end, sync) = (self.log.image().position(), self.chronicle.spent_in(State::SyncKRaftToZk));
         let served = self.served();
+        // The values stay in `status`, because any client can read the health.
+        let other_settings = (!self.setting_differences().is_empty())
+            .then(|| "the brokers and the controllers don't have the same settings: see `status`".to_owned());
         let watch = self.watch();
         let status = watch.borrow();
         let inactive = self.why_sealed().or_else(|| why_nobody_leads(&quorum));
         let in_doubt = || (status.authority == Authority::InDoubt).then(|| IN_DOUBT.to_owned());
+        let lack = || {
+            // During the copy and the first requests to the brokers the migration is still at work, so a lack is not a
+            // fault.
+            let written = status.state == State::DualWrite;
+            served.iter().flatten().flat_map(ServedReport::sentences).next().filter(|_| written)
+        };
         HealthReport {
-            unfit: inactive.or_else(in_doubt).or_else(|| self.restore_warning(&status)).or_else(|| {
-                // During the copy and the first requests to the brokers the migration is still at work, so a lack is
-                // not a fault.
-                let written = status.state == State::DualWrite;
-                served.iter().flatten().flat_map(ServedReport::sentences).next().filter(|_| written)
-            }),
+            unfit: inactive
+                .or_else(in_doubt)
+                .or_else(|| self.restore_warning(&status))
+                .or_else(lack)
+                .or(other_settings),
             driver_state: status.state.to_string(),
             leader: quorum.leader.map(|leader| leader.0),
             epoch: quorum.epoch.0,

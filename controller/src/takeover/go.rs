@@ -39,6 +39,8 @@ pub struct GoReport {
     pub without_controller: BTreeSet<String>,
     /// Controllers that don't respond, a sentence for each.
     pub out_of_step: Vec<String>,
+    /// Settings that could not be compared because brokers hide their values, as sentences.
+    pub unverified_settings: Vec<String>,
     /// After a trial, the broker that is the controller in ZooKeeper again.
     pub given_back_to: Option<i32>,
 }
@@ -145,6 +147,8 @@ impl Controller {
             }
             _ => {}
         }
+        // A takeover that is under way must come to its verdict.
+        let unverified_settings = if self.is_proved() { self.check_settings_for_go().await? } else { Vec::new() };
         let is_trial = order.trial_seconds.is_some();
         let standing = Standing { order, proved: false }.written().ok_or_else(|| {
             Failure::usage("too many brokers are left out").next("leave out only those that are known to be broken")
@@ -160,7 +164,8 @@ impl Controller {
                 biased;
                 ended = verdict.wait_for(Option::is_some) => {
                     let ended = ended.ok().and_then(|ended| ended.clone()).ok_or_else(stopped)?;
-                    return judged(ended, is_trial, taken_over.unwrap_or_else(|| self.report()));
+                    let report = taken_over.unwrap_or_else(|| self.report());
+                    return judged(ended, is_trial, GoReport { unverified_settings, ..report });
                 }
                 // Once the migration has ended, only the verdict is left to wait for.
                 Ok(()) = status.changed() => {}
@@ -204,7 +209,10 @@ impl Controller {
             now.state == State::WaitForBrokers && now.reason.is_some() && now.blocked_by.is_none() && awaits_go
         };
         let mut status = self.watch();
-        if !timeout(CHECKED_WITHIN, status.wait_for(is_ready)).await.is_ok_and(|ready| ready.is_ok()) {
+        let is_ready = timeout(CHECKED_WITHIN, status.wait_for(is_ready)).await.is_ok_and(|ready| ready.is_ok());
+        // Only now, because a controller that has just started does not know the brokers yet.
+        let unverified_settings = self.check_settings_for_go().await?;
+        if !is_ready {
             let now = status.borrow();
             let doing = format!("the controller is still {}", sentence(now.state, now.decision));
             return Err(refused(if now.reason.is_some() { reasons_of(&now) } else { vec![doing] }));
@@ -212,14 +220,14 @@ impl Controller {
         migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(in_words(&error)))?;
         let listeners =
             status.borrow().brokers.values().flat_map(|it| it.endpoints.keys().cloned()).collect::<BTreeSet<_>>();
-        Ok(GoReport { without_controller: &listeners - &self.found_at, ..self.report() })
+        Ok(GoReport { without_controller: &listeners - &self.found_at, unverified_settings, ..self.report() })
     }
 
     fn report(&self) -> GoReport {
         let brokers = self.watch().borrow().brokers.keys().map(|id| id.0).collect();
         let without_controller = without_controller(&self.log.image(), &self.found_at);
         let out_of_step = self.quorum().out_of_step();
-        GoReport { brokers, without_controller, out_of_step, given_back_to: None }
+        GoReport { brokers, without_controller, out_of_step, unverified_settings: Vec::new(), given_back_to: None }
     }
 
     /// Answers a repeated `go` after the takeover, by the present state of the brokers.

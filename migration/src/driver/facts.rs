@@ -231,6 +231,7 @@ mod tests {
             metadata_versions: MetadataVersionRange::only(MetadataVersion::V3_9_IV0),
             zookeeper_fingerprint: None,
             zookeeper_reachable: None,
+            settings: Default::default(),
         })
     }
 

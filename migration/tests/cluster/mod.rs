@@ -77,6 +77,7 @@ pub(crate) fn voter(id: i32, flag: Option<bool>) -> (NodeId, Option<ControllerAn
         metadata_versions: MetadataVersionRange::production(),
         zookeeper_fingerprint: None,
         zookeeper_reachable: None,
+        settings: Default::default(),
     });
     (NodeId(id), told)
 }

@@ -128,6 +128,7 @@ pub(crate) struct Announced {
     metadata_versions: (i16, i16),
     zookeeper_fingerprint: Option<[u8; 32]>,
     zookeeper_reachable: Option<bool>,
+    settings: Vec<(String, String)>,
     epoch: i32,
     end_offset: i64,
     /// Only set by the leader: the offset (inclusive) from which the log is kept for the store that lags behind.
@@ -148,13 +149,19 @@ impl Announced {
         hold: Option<Offset>,
         taken: Option<Taken>,
     ) -> Self {
-        let ControllerAnnouncement { migration_enabled, metadata_versions, zookeeper_fingerprint, zookeeper_reachable } =
-            announcement;
+        let ControllerAnnouncement {
+            migration_enabled,
+            metadata_versions,
+            zookeeper_fingerprint,
+            zookeeper_reachable,
+            settings,
+        } = announcement;
         Self {
             migration_enabled: *migration_enabled,
             metadata_versions: (metadata_versions.min(), metadata_versions.max()),
             zookeeper_fingerprint: zookeeper_fingerprint.map(|it| *it.as_bytes()),
             zookeeper_reachable: *zookeeper_reachable,
+            settings: settings.clone().into_iter().collect(),
             epoch: position.epoch.0,
             end_offset: position.end_offset.0,
             hold: hold.map(|hold| hold.0),
@@ -179,6 +186,7 @@ impl Announced {
             metadata_versions: MetadataVersionRange::of_levels(lowest, highest)?,
             zookeeper_fingerprint: self.zookeeper_fingerprint.map(ZooKeeperFingerprint::of_digest),
             zookeeper_reachable: self.zookeeper_reachable,
+            settings: self.settings.iter().cloned().collect(),
         })
     }
 
@@ -362,6 +370,7 @@ mod tests {
             metadata_versions: MetadataVersionRange::production(),
             zookeeper_fingerprint: None,
             zookeeper_reachable: Some(true),
+            settings: [("a".to_owned(), "b".to_owned())].into(),
         };
         let position = Position { epoch: KRaftLeaderEpoch(3), end_offset: Offset(40) };
         let taken =
@@ -373,7 +382,7 @@ mod tests {
         let announce = Request::Announce(announced);
         assert_eq!(
             codec::encode(Kind::PeerRequest, &announce).unwrap(),
-            [1, 10, 1, 3, 1, 2, 42, 0, 1, 1, 6, 80, 1, 60, 1, 14, 1, 2, 18, 70, 0]
+            [1, 10, 1, 3, 1, 2, 42, 0, 1, 1, 1, 1, 97, 1, 98, 6, 80, 1, 60, 1, 14, 1, 2, 18, 70, 0]
         );
 
         let answers = [

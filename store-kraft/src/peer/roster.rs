@@ -533,6 +533,7 @@ mod tests {
             metadata_versions: metadata_core::metadata_version::MetadataVersionRange::production(),
             zookeeper_fingerprint: None,
             zookeeper_reachable: Some(true),
+            settings: Default::default(),
         };
         one.announced(NodeId(2), 1, Announced::new(&announcement, Default::default(), None, None));
         let told = || one.look()[&NodeId(2)].clone()?.announced?.announcement();
@@ -577,6 +578,7 @@ mod tests {
             metadata_versions: MetadataVersionRange::production(),
             zookeeper_fingerprint: None,
             zookeeper_reachable: None,
+            settings: Default::default(),
         };
         one.announced(NodeId(2), 1, Announced::new(&announcement, Default::default(), None, None));
         let of_two = || one.look().remove(&NodeId(2)).flatten().unwrap();

@@ -77,6 +77,7 @@ mod tests {
             metadata_versions: MetadataVersionRange::production(),
             zookeeper_fingerprint: None,
             zookeeper_reachable: None,
+            settings: Default::default(),
         };
         QuorumMember {
             id: NodeId(id),

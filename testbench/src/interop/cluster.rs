@@ -171,6 +171,13 @@ impl ZkModeCluster {
         properties
     }
 
+    /// The settings of its first broker that controllers must share with it.
+    pub fn shared_settings(&self) -> Properties {
+        let first = self.brokers.iter().take(1).flat_map(|broker| broker.spec().properties.iter());
+        let shared = first.filter(|(key, _)| kafka_config::cluster_settings::is_compared(key));
+        shared.fold(Properties::new(), |settings, (key, value)| settings.with(key, value))
+    }
+
     /// The value of `zookeeper.connect` of its brokers.
     pub fn zookeeper_connect(&self) -> String {
         format!("{}{}", self.zookeeper.address(), self.spec.chroot)

@@ -114,6 +114,7 @@ pub(super) fn announced(migration_enabled: bool) -> Announcements {
         metadata_versions: MetadataVersionRange::production(),
         zookeeper_fingerprint: None,
         zookeeper_reachable: None,
+        settings: Default::default(),
     };
     VOTERS.map(|id| (id, Some(announcement.clone()))).into()
 }

@@ -11,3 +11,4 @@ mod healthy;
 mod interrupted;
 mod old_cluster;
 mod roll;
+mod settings;

@@ -18,6 +18,8 @@ all:
     # The controllers' file, as in docs/crossing.md. If it has passwords, encrypt it with ansible-vault.
     zk2kraft_properties: |
       zookeeper.connect=zk1:2181/kafka
+      # The settings that the controllers share with your brokers (docs/settings.md). `preflight` shows the lines.
+      min.insync.replicas=2
     # More flags for both `preflight` and `migrate`, and for `migrate` alone. `zk2kraft plan` shows which you need.
     zk2kraft_shared_flags: ""
     zk2kraft_migrate_flags: ""

@@ -148,10 +148,11 @@ impl ZooKeeperArgs {
     pub(crate) fn controller_settings(&self) -> Result<ControllerSettings, Failure> {
         // Read without `settings`, because the file of a controller that never had a ZooKeeper names none.
         let file = self.read_from(|properties| Ok::<_, String>(BrokerSettings::of(properties.iter())))?;
-        let says_who_judges = self.serving()?.says_who_judges;
+        // A file with which no controller would start must not pass `preflight`.
+        self.serving()?;
         let kerberos = self.read_from(|properties| Ok::<_, String>(kerberos_listeners(properties)))?;
         let own_listener = super::CONTROLLER.to_owned();
-        Ok(ControllerSettings { own_listener, file, kerberos, says_who_judges, ..ControllerSettings::default() })
+        Ok(ControllerSettings { own_listener, file, kerberos, ..ControllerSettings::default() })
     }
 
     /// Reads some of the settings in the configuration file.

@@ -1,5 +1,6 @@
 //! Whether controllers with this configuration can take over this cluster. It finds weeks in advance what would stop
-//! `migrate` and `go`, because all of them judge brokers with [`broker_service::channel::objections`].
+//! `migrate` and `go`, because all of them judge brokers with [`broker_service::channel::objections`] and
+//! [`kafka_config::cluster_settings::compare`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,6 +11,8 @@ use broker_service::channel::{
 use controller::failure::{Failure, unread};
 use controller::finding::{Code, Finding, Severity, Thing};
 use controller::fit::{listeners, lists, registered};
+use controller::setting_findings;
+use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, SecurityProtocol};
 use metadata_core::brokers::{BrokerIds as _, BrokerPresence};
@@ -137,14 +140,22 @@ impl Described {
 }
 
 /// The findings on brokers' settings. `configs` has brokers' files, by name; they are judged for brokers that did not
-/// send their settings.
+/// send their settings, and reveal the values that the others hide.
 pub(super) fn settings(described: &Described, configs: &[(String, BrokerConfig)], plan: &Plan) -> Vec<Finding> {
-    let live = described.settings.iter().map(|(id, settings)| (Thing::from(*id), settings.clone()));
+    let live = described.settings.iter().map(|(id, settings)| {
+        let mut settings = settings.clone();
+        if let Some((_, file)) = configs.iter().find(|(_, config)| config.id() == Some(*id)) {
+            settings.cluster = settings.cluster.revealed_by(&ClusterSettings::of_file(file.all()));
+        }
+        (Thing::from(*id), settings)
+    });
     let is_live = |config: &BrokerConfig| config.id().is_some_and(|id| described.settings.contains_key(&id));
     let files = configs.iter().filter(|(_, config)| !is_live(config));
     let files = files.map(|(file, config)| (whose(file, config), BrokerSettings::of(config.all())));
     let known: Vec<_> = live.chain(files).collect();
     let between = plan.inter_broker_listener.clone().or_else(|| Some(known.first()?.1.inter_broker_listener()));
+    let shared: Vec<_> = known.iter().map(|(thing, settings)| (thing.clone(), &settings.cluster)).collect();
+    let unshared = setting_findings(&shared, &plan.controllers.file.cluster);
     let judged = known.into_iter().flat_map(|(thing, settings)| {
         objections(&settings, &plan.beside(&settings)).into_iter().map(move |it| (thing.clone(), it))
     });
@@ -152,19 +163,14 @@ pub(super) fn settings(described: &Described, configs: &[(String, BrokerConfig)]
     let objections = judged.chain(denied);
     let matters = objections.filter(|(_, it)| !plan.migration_mode || it.unfit.matters_in_migration_mode());
     let unfit = matters.map(|(thing, it)| Finding::new(code(it.unfit), thing, it.cause, it.remedy));
-    if plan.migration_mode {
-        return unfit.collect();
-    }
     let has_file = |id: &NodeId| configs.iter().any(|(_, config)| config.id() == Some(*id));
     let not_asked = described.not_asked.iter().filter(|(id, _)| !has_file(id)).map(|(id, why)| {
         let cause = format!("no answer to the question for the settings ({why})");
-        let remedy = "name the brokers' files with --broker-config, or set with --broker-client-config how to connect, because `go` asks too, and may refuse";
+        let remedy = "name the brokers' files with --broker-config, or set with --broker-client-config how to connect, because the controllers ask too, and may refuse";
         Finding::new(Code::BrokerNotAsked, *id, cause, remedy)
     });
-    unfit
-        .chain(not_asked)
-        .chain(plan.left_open(between.as_deref().unwrap_or(SecurityProtocol::PLAINTEXT.name())))
-        .collect()
+    let left_open = plan.left_open(between.as_deref().unwrap_or(SecurityProtocol::PLAINTEXT.name()));
+    unfit.chain(unshared).chain(not_asked).chain(left_open.filter(|_| !plan.migration_mode)).collect()
 }
 
 /// A configuration file, as something of its broker if the file has the id.
@@ -199,7 +205,6 @@ fn code(unfit: Unfit) -> Code {
             Code::BrokerLogin
         }
         Unfit::AuthorizerUnknown => Code::AuthorizerUnknown,
-        Unfit::AuthorizerMissing => Code::AuthorizerMissing,
         Unfit::ZnodesOpen => Code::ZnodesOpen,
         Unfit::TieredStorage => Code::VendorFeature,
     }

@@ -7,6 +7,7 @@ use broker_service::channel::{BrokerSettings, Followable};
 use broker_service::settings::ignored;
 use controller::finding::{Code, Finding, Thing};
 use controller::roll::without_spare_replica;
+use kafka_config::cluster_settings::is_compared;
 use kafka_config::kraft_mode::in_metadata::{Translated, all_translated, resource as resource_text};
 use kafka_config::kraft_mode::{Quorum, refusals};
 use kafka_config::{BrokerConfig, Voters, is_password_key};
@@ -399,9 +400,14 @@ pub(super) fn settings(file: &str, config: &BrokerConfig, version: MetadataVersi
         let cause = format!("several log.dirs, which metadata version {version} does not support");
         found(Code::MetadataVersion, cause, "start with metadata version 3.7-IV2 or later")
     });
-    let ignored = ignored(|key| config.get(key)).into_iter().map(|(key, why)| {
+    // The comparison with the controllers' settings reports plug-ins.
+    let ignored = ignored(|key| config.get(key)).into_iter().filter(|(key, _)| !is_compared(key)).map(|(key, why)| {
         let cause = format!("{key} has no effect while zk2kraft's controllers are active: {why}");
-        found(Code::SettingIgnored, cause, "Apache Kafka's own controllers apply it again")
+        found(
+            Code::SettingIgnored,
+            cause,
+            "Apache Kafka's own controllers apply it again if it is in their kafka.properties",
+        )
     });
     let gone = config.advice().into_iter().map(|advice| {
         let remedy = advice.replacement.map_or_else(

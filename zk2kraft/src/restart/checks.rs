@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 
 use controller::failure::Failure;
+use controller::finding::{Severity, refuse};
+use controller::setting_findings;
+use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, Properties, differences};
 use metadata_core::id::NodeId;
@@ -48,6 +51,18 @@ pub(crate) fn started_with_file(
         .next("write the settings that are right into the file, then go on with --despite-differences"))
 }
 
+/// Refuses a file with other values than the `controller`'s for the settings that a running broker hides, such as
+/// `super.users`. The controllers can't compare those themselves.
+pub(crate) fn shares_hidden_settings(id: NodeId, file: &BrokerConfig, controller: &Properties) -> Result<(), Failure> {
+    let theirs = ClusterSettings::of_file(file.all()).hidden_part();
+    let ours = ClusterSettings::of_file(controller.iter()).hidden_part();
+    let mut found = setting_findings(&[(id.into(), &theirs)], &ours);
+    found.retain(|finding| finding.severity == Severity::Blocker);
+    refuse(&found, &format!("the controllers have other settings than the file of broker {id}")).map_err(|failure| {
+        failure.next("restart the controllers one by one, and run this again; or go on with --despite-differences")
+    })
+}
+
 /// Refuses a broker with log directories that it could not use.
 pub(crate) fn not_ready(id: NodeId, to_prepare: Vec<(String, String)>) -> Result<(), Failure> {
     if to_prepare.is_empty() {
@@ -61,6 +76,16 @@ pub(crate) fn not_ready(id: NodeId, to_prepare: Vec<(String, String)>) -> Result
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_restart_needs_the_brokers_super_users_on_the_controllers() {
+        let file = |users: &str| format!("authorizer.class.name=a.Authorizer\nsuper.users={users}\n");
+        let broker = BrokerConfig::parse(&format!("{}num.partitions=3", file("User:admin"))).unwrap();
+        let judged = |users| shares_hidden_settings(NodeId(1), &broker, &Properties::parse(&file(users)).unwrap());
+        judged("User:controller;User:admin").unwrap();
+        let refused = judged("User:controller").unwrap_err();
+        assert!(refused.steps()[0].contains("super.users=User:admin;User:controller"), "{:?}", refused.steps());
+    }
 
     #[test]
     fn a_dynamic_map_must_have_the_controllers_listener() {

@@ -10,7 +10,7 @@ use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 
 use super::ask_kafka;
-use super::checks::{map_has_controllers, not_ready, not_started, started_with_file};
+use super::checks::{map_has_controllers, not_ready, not_started, shares_hidden_settings, started_with_file};
 use super::disks::Disks;
 
 /// How a new configuration is checked.
@@ -18,7 +18,7 @@ use super::disks::Disks;
 pub(crate) struct Checks<'a> {
     /// The folder of a Kafka release whose own classes check it, too.
     pub(crate) kafka: Option<&'a Path>,
-    /// Go on even if the broker was started with other settings than its file has.
+    /// Go on even if the broker was started with other settings than its file has, or the controllers have others.
     pub(crate) despite_differences: bool,
     /// Whether this may be another machine than the broker's. Then log directories that can't be read say nothing.
     pub(crate) is_elsewhere: bool,
@@ -61,7 +61,16 @@ pub(crate) async fn prepare(
     if disks.broker == Some(id) {
         not_ready(id, disks.to_prepare())?;
     }
-    let new = new_configuration(id, &old.clone().with_settings(&before.needed_at_start), &before.controller)?;
+    let failed = |why: String| Failure::failed(format!("no configuration can be made for broker {id}")).why(why);
+    let controller = before.controller.clone().map_err(|why| {
+        failed(why).next("the controller writes this file when it serves brokers: start it with --broker-voters")
+    })?;
+    let controller = Properties::parse(&controller).map_err(|error| failed(error.to_string()))?;
+    if !checks.despite_differences {
+        shares_hidden_settings(id, old, &controller)?;
+    }
+    let new = in_kraft_mode(id, &old.clone().with_settings(&before.needed_at_start), &controller)
+        .map_err(|error| failed(format!("the controller's configuration: {error}")))?;
     map_has_controllers(id, &new, &before.needed_at_start)?;
     let refusals = refusals(&new);
     if !refusals.is_empty() {
@@ -84,18 +93,4 @@ pub(crate) async fn prepare(
         remarks.push(format!("as Kafka 4, broker {id} starts only with this in KAFKA_OPTS: {option}"));
     }
     Ok(Prepared { new, remarks })
-}
-
-fn new_configuration(
-    id: NodeId,
-    old: &BrokerConfig,
-    controller: &Result<String, String>,
-) -> Result<Properties, Failure> {
-    let failed = |why: String| Failure::failed(format!("no configuration can be made for broker {id}")).why(why);
-    let unread = |why: String| {
-        failed(why).next("the controller writes this file when it serves brokers: start it with --broker-voters")
-    };
-    let controller = controller.clone().map_err(unread)?;
-    let controller = Properties::parse(&controller).map_err(|error| failed(error.to_string()))?;
-    in_kraft_mode(id, old, &controller).map_err(|error| failed(format!("the controller's configuration: {error}")))
 }

@@ -114,7 +114,7 @@ fn what_is_worth_knowing_keeps_nobody() {
     }
     assert_eq!(notes.len(), 3);
     let away = RegisterBrokerRecord { broker_id: NodeId(1), fenced: true, ..Default::default() };
-    assert!(judged(&image(vec![away.into()]), "3.9").notes.iter().any(|note| note == "no broker is running"));
+    assert!(judged(&image(vec![away.into()]), "3.9").notes.iter().any(|note| note.starts_with("no broker is running")));
 }
 
 /// Each would form its own quorum.
@@ -157,4 +157,13 @@ fn controllers_that_may_not_speak_with_each_other_do_not_take_over() {
     assert_eq!(blocked(Some(&known), Some(&lets_in)), "");
     let unnamed = successor(&login.replace("username=\"c\"", ""));
     assert!(blocked(Some(&unnamed), Some(&nobody)).contains("no username and password"));
+}
+
+#[test]
+fn the_jar_of_a_policy_is_asked_for() {
+    let (image, successor) = (image(Vec::new()), successor("create.topic.policy.class.name=a.Policy"));
+    let (voters, release) = ([NodeId(3000)].into(), "4.4".parse().unwrap());
+    let Judgement { blockers, notes } =
+        judge(&Standing { image: &image, voters: &voters, release, successor: Some(&successor), authorizer: None });
+    assert!(blockers.is_empty() && notes.concat().contains("the jar with a.Policy"), "{blockers:?} {notes:?}");
 }

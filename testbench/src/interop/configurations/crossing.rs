@@ -23,7 +23,7 @@ const CONTROLLER: &str = "3000";
 const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"controller\" \
                      password=\"first-secret\" user_controller=\"first-secret\" user_broker=\"second-secret\";";
 
-/// Settings that controllers must have as the brokers have them.
+/// Settings that controllers must have as the brokers have them, and for which `preflight` may show no line.
 const SHARED: [&str; 9] = [
     "authorizer.class.name",
     "super.users",
@@ -168,6 +168,7 @@ async fn all_the_way(lab: &Lab, tools: &Tools, shape: &Shape, crossed: &mut Cros
     between.controllers(&config, &address).write(&controllers).map_err(Failure::unwritten(&controllers))?;
     let mut flags = vec!["--inter-broker-listener".to_owned(), between.listener.clone()];
     flags.extend(between.client_config(&config, &folder, &tools.tls)?);
+    add_advised_lines(&file, &controllers, &flags).await?;
     crossed.refused = blocker(&file, &controllers, &flags, shape).await?;
     if crossed.refused.is_some() {
         return Ok(());
@@ -202,11 +203,23 @@ async fn set(
     tools.old.run(Program::Configs, &arguments, "").await.map(drop).map_err(failed("a dynamic config is not set"))
 }
 
-/// The blocker that `preflight` finds, if the shape has one.
-async fn blocker(file: &Path, controllers: &Path, flags: &[String], shape: &Shape) -> Result<Option<String>, Failure> {
+async fn preflight(file: &Path, controllers: &Path, flags: &[String]) -> Result<Value, Failure> {
     let mut command = this_program("preflight")?;
     command.arg("--zookeeper-config").arg(controllers).arg("--broker-config").arg(file).args(flags);
-    let (_, object) = output(command).await?;
+    Ok(output(command).await?.1)
+}
+
+/// Adds the lines that `preflight` shows to the controllers' file, as an operator would.
+async fn add_advised_lines(file: &Path, controllers: &Path, flags: &[String]) -> Result<(), Failure> {
+    let object = preflight(file, controllers, flags).await?;
+    let remedies = object["findings"].as_array().into_iter().flatten().filter_map(|finding| finding["remedy"].as_str());
+    let lines: Vec<String> = remedies.flat_map(|remedy| remedy.lines().skip(1)).map(str::to_owned).collect();
+    add(controllers, &lines)
+}
+
+/// The blocker that `preflight` finds, if the shape has one.
+async fn blocker(file: &Path, controllers: &Path, flags: &[String], shape: &Shape) -> Result<Option<String>, Failure> {
+    let object = preflight(file, controllers, flags).await?;
     let findings = object["findings"].as_array().cloned().unwrap_or_default();
     let blockers = findings.iter().filter(|finding| finding["severity"] == "blocker");
     let codes: Vec<_> = blockers.filter_map(|finding| finding["code"].as_str()).collect();

@@ -14,8 +14,6 @@ use zk2kraft::fleet::{Fleet, FleetSpec, FleetView, MemberProcess, MemberView};
 use super::controllers::{IDS, Listeners, addresses, new_folder};
 use super::driven::Driven;
 use super::kafkas::Kafkas;
-use crate::interop::cluster::TOKEN_SECRET;
-use crate::interop::controllers_login::SUPER_USERS;
 use crate::interop::{PASSWORD_ENCODER_SECRET, ZkModeCluster};
 use crate::kafka::{Kafka, Properties, Release};
 use crate::own::{self, counted, finished, output, this_program};
@@ -36,13 +34,11 @@ impl Ours {
     pub(super) fn start(cluster: &ZkModeCluster, listeners: &Listeners) -> Result<Self, Failure> {
         let folder = new_folder(cluster);
         let config = cluster.folder().join("controllers.properties");
-        let mut settings = Properties::new()
+        let mut settings = cluster
+            .shared_settings()
             .with("zookeeper.connect", cluster.zookeeper_connect())
             .with("zookeeper.session.timeout.ms", 18_000)
-            .with("password.encoder.secret", PASSWORD_ENCODER_SECRET)
-            .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
-            .with("super.users", SUPER_USERS)
-            .with("delegation.token.secret.key", TOKEN_SECRET);
+            .with("password.encoder.secret", PASSWORD_ENCODER_SECRET);
         listeners.login.set_in(&mut settings);
         let unwritten = |error| Failure::failed(format!("can't write {}", config.display())).because(&error);
         settings.write(&config).map_err(unwritten)?;

@@ -73,12 +73,7 @@ impl Ours {
     ) -> Result<Self, Failure> {
         let (listener, among_brokers) = (format!("localhost:{port}"), format!("{id}@localhost:{among_brokers}"));
         let arguments = ["--node-id", &id.to_string(), "--broker-listener", &listener, "--one-restart", &among_brokers];
-        // The same authorizer as the brokers have, without which they are not taken over.
-        let judge = [
-            ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-            ("super.users", "User:ANONYMOUS;User:admin"),
-        ];
-        Self::started(cluster, name, &arguments.map(str::to_owned), &judge)
+        Self::started(cluster, name, &arguments.map(str::to_owned))
     }
 
     /// Waits until the controller's reasons for waiting contain all `parts`.
@@ -104,26 +99,21 @@ impl Ours {
     }
 
     async fn take_over_with(cluster: &ZkModeCluster, name: &str, arguments: &[String]) -> Result<Self, Failure> {
-        let mut ours = Self::started(cluster, name, arguments, &[])?;
+        let mut ours = Self::started(cluster, name, arguments)?;
         let reached = wait_for_dual_write(&ours.data_dir, &mut ours.child).await;
         reached.map_err(|failure| failure.why(end_of(&ours.said)))?;
         Ok(ours)
     }
 
-    fn started(
-        cluster: &ZkModeCluster,
-        name: &str,
-        arguments: &[String],
-        more: &[(&str, &str)],
-    ) -> Result<Self, Failure> {
+    fn started(cluster: &ZkModeCluster, name: &str, arguments: &[String]) -> Result<Self, Failure> {
         let place = |ending: &str| cluster.folder().join(format!("{name}{ending}"));
         let (config, data_dir, said) = (place(".properties"), place(""), place(".log"));
         let zookeeper = cluster.zookeeper_connect();
-        let settings = Properties::new()
+        let settings = cluster
+            .shared_settings()
             .with("zookeeper.connect", &zookeeper)
             .with("zookeeper.session.timeout.ms", 30_000)
             .with("password.encoder.secret", PASSWORD_ENCODER_SECRET);
-        let settings = more.iter().fold(settings, |settings, (key, value)| settings.with(key, value));
         let mut arguments = arguments.to_vec();
         for (flag, path) in [("--zookeeper-config", &config), ("--data-dir", &data_dir)] {
             arguments.extend([flag.to_owned(), path.display().to_string()]);

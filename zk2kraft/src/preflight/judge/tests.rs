@@ -245,11 +245,36 @@ async fn the_metadata_version_must_suit_every_broker() {
 
 #[tokio::test(start_paused = true)]
 async fn settings_of_brokers_are_looked_at_too() {
-    let file = "broker.id=1\nnum.io.threads=many\ncreate.topic.policy.class.name=a.Policy\nzookeeper.connect=z\nauthorizer.class.name=a.Own\n";
+    let file = "broker.id=1\nnum.io.threads=many\ncreate.topic.policy.class.name=a.Policy\nconnections.max.idle.ms=1\nzookeeper.connect=z\nauthorizer.class.name=a.Own\n";
     let found = Planted::healthy().found(file).await;
-    for code in [Code::SettingIgnored, Code::SettingGone, Code::AuthorizerUnknown, Code::BrokerConfigRefused] {
+    for code in [
+        Code::PluginNotLoaded,
+        Code::SettingIgnored,
+        Code::SettingGone,
+        Code::AuthorizerUnknown,
+        Code::BrokerConfigRefused,
+    ] {
         let of = found.iter().find(|finding| finding.code == code).unwrap();
         assert_eq!(of.thing.to_string(), "server.properties");
+    }
+}
+
+#[test]
+fn values_that_a_broker_hides_are_compared_by_its_file_or_named_as_not_compared() {
+    let authorizer = ("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer");
+    let running = BrokerSettings::of([authorizer, ("super.users", "${hidden:value}")]);
+    let described = Described { settings: [(NodeId(0), running)].into(), ..Described::default() };
+    let mut plan = Plan::default();
+    plan.controllers.file = BrokerSettings::of([authorizer, ("super.users", "User:admin;User:controller")]);
+    for (file, expected) in [
+        (None, &[Code::SettingUnverified][..]),
+        (Some("User:admin"), &[]),
+        (Some("User:admin;User:backup"), &[Code::SettingDiffers]),
+    ] {
+        let config = file.map(|users| BrokerConfig::parse(&format!("broker.id=0\nsuper.users={users}")).unwrap());
+        let configs: Vec<_> = config.map(|config| ("server.properties".to_owned(), config)).into_iter().collect();
+        let found = fit::settings(&described, &configs, &plan);
+        assert_eq!(found.iter().map(|it| it.code).collect::<Vec<_>>(), expected, "{file:?}");
     }
 }
 
@@ -275,7 +300,7 @@ const UNFIT: [(&str, Code); 8] = [
     ),
     ("security.inter.broker.protocol=SASL_PLAINTEXT", Code::BrokerLogin),
     ("security.inter.broker.protocol=SSL\nssl.client.auth=required", Code::BrokerLogin),
-    ("authorizer.class.name=kafka.security.authorizer.AclAuthorizer", Code::AuthorizerMissing),
+    ("authorizer.class.name=kafka.security.authorizer.AclAuthorizer", Code::SettingDiffers),
     ("zookeeper.set.acl=true", Code::ZnodesOpen),
     ("confluent.tier.enable=true", Code::VendorFeature),
 ];
@@ -299,7 +324,7 @@ async fn a_broker_that_go_refuses_is_a_blocker_by_its_file_and_by_its_own_word()
         let found: Vec<_> = grouped(&live).into_iter().filter(|it| it.code == code).collect();
         assert!(matches!(&found[..], [it] if it.whom() == "broker 0, broker 1"), "told once: {found:#?}");
         let later = judge(&cluster, &[], &Plan { migration_mode: true, ..plan });
-        let matters = matches!(code, Code::AuthorizerMissing | Code::ZnodesOpen | Code::VendorFeature);
+        let matters = matches!(code, Code::SettingDiffers | Code::ZnodesOpen | Code::VendorFeature);
         assert_eq!(codes(&later).contains(&code), matters, "{code:?} with migration settings");
     }
     let denied = Objection { unfit: Unfit::Undescribed, cause: "it says nothing".into(), remedy: "allow it".into() };

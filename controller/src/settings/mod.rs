@@ -1,0 +1,227 @@
+//! Whether this controller has the brokers' settings, and the other controllers have the same (`docs/settings.md`).
+//!
+//! Before the claim the migration checks both by itself: the probe of each broker, and the announcements of the voters.
+//! But any broker or controller can be restarted with another file afterwards. So the leader keeps comparing, and
+//! `finalize` and `hand-over` compare once more.
+
+mod findings;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use broker_registry::controllers_with_other_settings;
+use broker_service::channel::{BrokerSettings, ChannelSecurity, Objection, describe_broker, describe_broker_at};
+use futures::future::join_all;
+use kafka_config::cluster_settings::ClusterSettings;
+use metadata_core::id::{IncarnationId, NodeId};
+use metadata_core::image::{BrokerRegistration, MetadataImage};
+use metadata_core::log::MetadataLog as _;
+use migration::gate::LogPhase;
+use store_kraft::KraftLog;
+use tokio::time::{Instant, sleep};
+
+pub use self::findings::setting_findings;
+use crate::failure::Failure;
+use crate::finding::{Code, Finding, Severity, Thing, grouped, refuse};
+use crate::options::ServeBrokers;
+use crate::process::Controller;
+
+/// How often the leader looks for brokers that were restarted.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// How long an answer counts. Without a restart only a broker's dynamic configs change.
+const ANSWER_VALID_FOR: Duration = Duration::from_secs(60);
+
+/// The pause after a failure is longer, because repeated logins with wrong credentials may lock an account.
+const FAILURE_VALID_FOR: Duration = Duration::from_secs(300);
+
+/// A broker's settings, or why they are unknown.
+type Answer = Result<ClusterSettings, String>;
+
+/// The last answer of a broker's process.
+struct CachedAnswer {
+    incarnation_id: IncarnationId,
+    expires: Instant,
+    answer: Answer,
+}
+
+/// Compares this controller's settings with those of the running brokers.
+pub(crate) struct SettingsCheck {
+    security: ChannelSecurity,
+    inter_broker_listener: String,
+    own: ClusterSettings,
+    answers: tokio::sync::Mutex<BTreeMap<NodeId, CachedAnswer>>,
+    /// The result of the last comparison; empty while this controller does not lead.
+    found: Mutex<Vec<Finding>>,
+}
+
+impl SettingsCheck {
+    pub(crate) fn new(brokers: &ServeBrokers) -> Self {
+        Self {
+            security: brokers.channel.clone(),
+            inter_broker_listener: brokers.inter_broker_listener.clone(),
+            own: brokers.agreed.file.cluster.clone(),
+            answers: tokio::sync::Mutex::default(),
+            found: Mutex::default(),
+        }
+    }
+
+    fn found(&self) -> MutexGuard<'_, Vec<Finding>> {
+        self.found.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps comparing while this controller leads. Runs until it is dropped.
+    pub(crate) async fn watch(self: Arc<Self>, log: Arc<KraftLog>) {
+        loop {
+            sleep(LOOK_EVERY).await;
+            if log.quorum().leader == Some(log.options().node_id) {
+                self.compare(&log.image(), false).await;
+            } else {
+                self.found().clear();
+            }
+        }
+    }
+
+    /// Compares with the brokers that run according to the log, once the metadata is copied. With `ask_all` no earlier
+    /// answer counts.
+    async fn compare(&self, image: &MetadataImage, ask_all: bool) -> Vec<Finding> {
+        if !matches!(LogPhase::of(image), LogPhase::Migration | LogPhase::PostMigration) {
+            return Vec::new();
+        }
+        let running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced && !broker.in_controlled_shutdown);
+        let running: BTreeMap<NodeId, _> = running.collect();
+        let mut answers = self.answers.lock().await;
+        answers.retain(|id, cached| {
+            let is_same_process = running.get(id).is_some_and(|broker| broker.incarnation_id == cached.incarnation_id);
+            is_same_process && !ask_all && cached.expires > Instant::now()
+        });
+        let due = running.iter().filter(|(id, _)| !answers.contains_key(id));
+        let fresh = join_all(due.map(|(id, broker)| self.ask(*id, broker))).await;
+        answers.extend(fresh);
+        let found = judge(answers.iter().map(|(id, cached)| (*id, &cached.answer)), &self.own);
+        self.found().clone_from(&found);
+        found
+    }
+
+    async fn ask(&self, id: NodeId, broker: &BrokerRegistration) -> (NodeId, CachedAnswer) {
+        let answer = match broker.endpoints.get(&self.inter_broker_listener) {
+            Some(endpoint) => answer_of(describe_broker_at(endpoint, id, &self.security).await),
+            None => Err(format!("it has no listener {}", self.inter_broker_listener)),
+        };
+        let expires = Instant::now() + if answer.is_ok() { ANSWER_VALID_FOR } else { FAILURE_VALID_FOR };
+        (id, CachedAnswer { incarnation_id: broker.incarnation_id, expires, answer })
+    }
+}
+
+fn answer_of(described: Result<Result<BrokerSettings, Objection>, String>) -> Answer {
+    Ok(described?.map_err(|objection| objection.to_string())?.cluster)
+}
+
+/// The mismatches with the brokers that have answered, and a finding for each one that has not.
+fn judge<'a>(answers: impl Iterator<Item = (NodeId, &'a Answer)>, own: &ClusterSettings) -> Vec<Finding> {
+    let (mut known, mut found) = (Vec::new(), Vec::new());
+    for (id, answer) in answers {
+        match answer {
+            Ok(settings) => known.push((Thing::from(id), settings)),
+            Err(why) => found.push(Finding::new(
+                Code::BrokerNotAsked,
+                id,
+                format!("the settings can't be compared with the controllers': {why}"),
+                "check the controllers' --inter-broker-listener and --broker-client-config, and that they reach the \
+                 brokers",
+            )),
+        }
+    }
+    found.extend(setting_findings(&known, own));
+    found
+}
+
+/// Each group of findings as a text, with its remedy.
+fn sentences(found: &[Finding]) -> Vec<String> {
+    grouped(found).iter().map(|group| format!("{}: {}\n{}", group.whom(), group.cause, group.remedy)).collect()
+}
+
+impl Controller {
+    /// Compares with the brokers in `/brokers/ids`, so that `go` refuses at once and with all lines to add. Returns
+    /// warnings about values that brokers hide. A broker that does not answer is left to the probe, which holds the
+    /// claim back.
+    ///
+    /// # Errors
+    /// Blocked: a broker or another controller has other settings.
+    pub(crate) async fn check_settings_for_go(&self) -> Result<Vec<String>, Failure> {
+        const REFUSED: &str = "the brokers can't be taken over with the controllers' settings, and nothing was written";
+        let Some(check) = &self.settings_check else { return Ok(Vec::new()) };
+        let brokers = self.watch().borrow().brokers.clone();
+        let asked = brokers.iter().filter_map(|(id, broker)| {
+            let address = broker.endpoints.get(&check.inter_broker_listener)?;
+            Some(async move { (*id, answer_of(describe_broker(address, *id, &check.security).await)) })
+        });
+        let answers = join_all(asked).await;
+        let found = judge(answers.iter().map(|(id, answer)| (*id, answer)), &check.own);
+        let (blockers, mut rest): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| it.severity == Severity::Blocker);
+        refuse(&blockers, REFUSED)
+            .map_err(|failure| failure.next("restart the controllers, then run the same command again"))?;
+        let others = self.controllers_with_other_settings();
+        if !others.is_empty() {
+            return Err(Failure::blocked(REFUSED).whys(others).next("restart those, then run the same command again"));
+        }
+        rest.retain(|finding| finding.code == Code::SettingUnverified);
+        Ok(sentences(&rest))
+    }
+
+    /// Asks every running broker, and returns what keeps a migration from ending: settings that differ between them and
+    /// the controllers, or that could not be compared. With `despite_brokers` a broker need not answer.
+    pub(crate) async fn setting_blockers(&self, despite_brokers: bool) -> Vec<String> {
+        let Some(check) = &self.settings_check else { return Vec::new() };
+        let mut found = check.compare(&self.log.image(), true).await;
+        found.retain(|it| it.severity == Severity::Blocker || (it.code == Code::BrokerNotAsked && !despite_brokers));
+        [sentences(&found), self.controllers_with_other_settings()].concat()
+    }
+
+    /// The differences that the last comparison found, without asking any broker.
+    pub(crate) fn setting_differences(&self) -> Vec<String> {
+        let mut found = self.settings_check.as_ref().map(|check| check.found().clone()).unwrap_or_default();
+        found.retain(|finding| finding.severity == Severity::Blocker);
+        [sentences(&found), self.controllers_with_other_settings()].concat()
+    }
+
+    /// These warnings, and the differences that they don't name yet: the driver reports other controllers too, but only
+    /// during dual-write.
+    pub(crate) fn with_setting_differences(&self, mut warnings: Vec<String>) -> Vec<String> {
+        let mut differences = self.setting_differences();
+        differences.retain(|difference| !warnings.iter().any(|warning| warning.contains(difference)));
+        warnings.extend(differences);
+        warnings
+    }
+
+    /// A follower compares itself only with the leader, so that one odd controller does not make all look unhealthy.
+    fn controllers_with_other_settings(&self) -> Vec<String> {
+        let quorum = self.log.quorum();
+        let is_relevant =
+            |id| quorum.leader.is_some_and(|leader| [leader, quorum.own].contains(&id) || leader == quorum.own);
+        let members = quorum.members.iter().filter(|member| is_relevant(member.id));
+        let announced = members.map(|member| (member.id, member.announcement.clone())).collect();
+        controllers_with_other_settings(&announced, quorum.own).iter().map(ToString::to_string).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_broker_that_does_not_answer_is_named_and_the_others_are_compared() {
+        let differs = Ok(ClusterSettings::of_file([("num.partitions", "4")]));
+        let (same, silent) = (Ok(ClusterSettings::default()), Err("it did not respond".to_owned()));
+        let rows: [(&[&Answer], &[Code]); 3] = [
+            (&[&same, &same], &[]),
+            (&[&same, &silent], &[Code::BrokerNotAsked]),
+            (&[&silent, &differs], &[Code::BrokerNotAsked, Code::SettingDiffers]),
+        ];
+        for (answers, expected) in rows {
+            let found = judge((1..).map(NodeId).zip(answers.iter().copied()), &ClusterSettings::default());
+            assert_eq!(found.iter().map(|finding| finding.code).collect::<Vec<_>>(), expected);
+        }
+    }
+}
