@@ -12,6 +12,7 @@ mod failed_disk;
 mod failing_trial;
 mod harness;
 mod left_out_broker;
+mod moved_settings;
 mod old_tools;
 mod permanent_trial;
 mod report;
@@ -55,6 +56,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "unseen-restart", labels: &["C2"], run: |run| Box::pin(unseen_restart::run(run)) },
     Scenario { name: "without-go", labels: &["C3"], run: |run| Box::pin(without_go::run(run)) },
     Scenario { name: "deleted-controller", labels: &["C4"], run: |run| Box::pin(deleted_controller::run(run)) },
+    Scenario { name: "moved-settings", labels: &["C5"], run: |run| Box::pin(moved_settings::run(run)) },
     Scenario { name: "vanishing-brokers", labels: &["C6"], run: |run| Box::pin(vanishing_brokers::run(run)) },
     Scenario { name: "down-at-go", labels: &["C7"], run: |run| Box::pin(down_at_go::run(run)) },
     Scenario { name: "emptied-directory", labels: &["C7"], run: |run| Box::pin(emptied_directory::run(run)) },

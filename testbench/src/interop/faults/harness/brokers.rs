@@ -54,8 +54,7 @@ impl Broker {
             .with("num.network.threads", 1)
             .with("num.io.threads", 2)
             .with("background.threads", 2)
-            .with("log.cleaner.dedupe.buffer.size", 4 << 20)
-            .with("log.index.size.max.bytes", 1 << 16);
+            .with("log.cleaner.dedupe.buffer.size", 4 << 20);
         more.iter().for_each(|(key, value)| settings.set(key, value));
         Ok(Self {
             id,

@@ -33,6 +33,7 @@ impl Setup {
     pub(crate) fn brokers(brokers: i32) -> Self {
         let (broker_settings, controller_settings) = (Properties::new(), Properties::new());
         Self { brokers, controllers: 1, log_dirs: 1, broker_settings, controller_settings }
+            .setting("log.index.size.max.bytes", "65536")
     }
 
     /// This many controllers, for scenarios in which their quorum matters.

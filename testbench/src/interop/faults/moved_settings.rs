@@ -1,0 +1,130 @@
+//! The brokers have settings that only a controller acts on, and the controllers' file lacks them.
+//!
+//! A client asks the same three questions under ZooKeeper's controller, under ours, and under Kafka 4's. The last time
+//! is after the upgrade of `metadata.version`, which makes the controller's `min.insync.replicas` that of the cluster.
+
+use controller::failure::Failure;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
+
+use super::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, accepted, eventually, topic_name, until};
+use crate::interop::lab::{failed, raise_metadata_version};
+use crate::kafka::{KafkaServer, Properties, Release, ServerSpec};
+
+const SETTINGS: [(&str, &str); 4] = [
+    ("default.replication.factor", "2"),
+    ("delete.topic.enable", "false"),
+    ("min.insync.replicas", "2"),
+    ("num.partitions", "4"),
+];
+
+/// Of CreateTopics and DeleteTopics: Kafka 3.9 and 4 both support it, and it returns the numbers of a new topic.
+const VERSION: i16 = 5;
+const TIMEOUT_MS: i32 = 30_000;
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let setup = SETTINGS.iter().fold(Setup::brokers(2), |setup, (key, value)| setup.broker_setting(key, value));
+    let mut cluster = Cluster::start(run, setup).await?;
+    cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
+    ask_questions(run, &mut cluster, Stage::BeforeGo).await?;
+
+    cluster.start_controllers().await?;
+    let bare = cluster.controllers.settings.clone();
+    run.step("go, with a file that lacks the lines");
+    let go = cluster.operator.run(&["go"]).await?;
+    let shown = |(key, value): &(&str, &str)| go.text.lines().any(|line| line.trim() == format!("{key}={value}"));
+    if run.check("`go` refuses, and shows the lines to add", go.was_refused() && SETTINGS.iter().all(shown), &go) {
+        for (key, value) in SETTINGS {
+            cluster.controllers.settings.set(key, value);
+        }
+        cluster.take_over().await?;
+    }
+    cluster.wait_until_in_sync().await?;
+    ask_questions(run, &mut cluster, Stage::AfterGo).await?;
+
+    for id in 0..2 {
+        cluster.move_to_kraft_mode(id, &["--despite-partitions"]).await?;
+    }
+    run.step("the controller is restarted without the lines");
+    let complete = std::mem::replace(&mut cluster.controllers.settings, bare);
+    restart_controllers(&mut cluster).await?;
+    let is_unhealthy = eventually(REACTION_MAX, async || matches!(cluster.health().await, Some((503, _)))).await;
+    let is_named = cluster.operator.status().await["warnings"].to_string().contains("min.insync.replicas=2");
+    let seen = format!("503: {is_unhealthy}, named: {is_named}");
+    run.check("/health is 503, and `status` shows the lines", is_unhealthy && is_named, seen);
+    let finalize = cluster.operator.run(&["finalize", "--dry-run"]).await?;
+    run.check("`finalize` refuses", finalize.was_refused() && finalize.text.contains("num.partitions=4"), &finalize);
+    cluster.controllers.settings = complete;
+    restart_controllers(&mut cluster).await?;
+    cluster.operator.require(&["finalize", "--yes"]).await?;
+    // The sample for CI has no Kafka 4.
+    if run.quick {
+        return cluster.check_works().await;
+    }
+
+    let _controller = hand_over_and_upgrade(run, &cluster).await?;
+    ask_questions(run, &mut cluster, Stage::OnKafka4).await?;
+    cluster.check_works().await
+}
+
+async fn restart_controllers(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+    cluster.start_controllers().await?;
+    until("dual-write runs", async || cluster.dual_writes().await).await
+}
+
+/// Returns Kafka's controller.
+async fn hand_over_and_upgrade(run: &Run, cluster: &Cluster<'_>) -> Result<KafkaServer, Failure> {
+    run.step("hand-over to Kafka 4, and the upgrade of metadata.version");
+    cluster.operator.require(&["hand-over", "--to", "4.4"]).await?;
+    let kafka = run.lab.kafka(Release::V4).await?;
+    let file = cluster.controllers.folder.join(format!("controller-{FIRST_CONTROLLER}/kafka.properties"));
+    let spec = ServerSpec { file: Some(file), ..ServerSpec::new(&kafka, "controller", &run.folder, Properties::new()) };
+    let controller = KafkaServer::start(spec).await.map_err(failed("Kafka's controller does not start"))?;
+    raise_metadata_version(&kafka, &cluster.brokers[0].address).await?;
+    cluster.wait_until_in_sync().await?;
+    Ok(controller)
+}
+
+#[derive(Clone, Copy)]
+enum Stage {
+    BeforeGo,
+    AfterGo,
+    OnKafka4,
+}
+
+/// Creates a topic without numbers, deletes it, and writes to another one while it has too few replicas.
+async fn ask_questions(run: &Run, cluster: &mut Cluster<'_>, stage: Stage) -> Result<(), Failure> {
+    let when = match stage {
+        Stage::BeforeGo => "before go",
+        Stage::AfterGo => "after go",
+        Stage::OnKafka4 => "on Kafka 4",
+    };
+    run.step(format_args!("the three questions {when}"));
+    let name = topic_name(&when.replace(' ', "-"));
+    let topic = CreatableTopic::default().with_name(name.clone()).with_num_partitions(-1).with_replication_factor(-1);
+    let create = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
+    let created = cluster.client.ask_controller(0, &create, VERSION).await.map_err(Failure::failed)?;
+    let created = created.topics.first().ok_or_else(|| Failure::failed("the response has no topic"))?;
+    accepted(created.error_code).map_err(failed("a topic can't be created"))?;
+    let numbers = (created.num_partitions, created.replication_factor);
+    let seen = format!("partitions: {}, replicas: {}", numbers.0, numbers.1);
+    run.check(&format!("{when}, a new topic has the brokers' defaults"), numbers == (4, 2), seen);
+
+    let delete = DeleteTopicsRequest::default().with_topic_names(vec![name]).with_timeout_ms(TIMEOUT_MS);
+    let deleted = cluster.client.ask_controller(0, &delete, VERSION).await.map_err(Failure::failed)?;
+    let refusal = deleted.responses.iter().try_for_each(|it| accepted(it.error_code)).err();
+    let seen = refusal.as_deref().unwrap_or("it was deleted");
+    run.check(&format!("{when}, a deletion is refused"), seen == "TopicDeletionDisabled", seen);
+
+    cluster.brokers[1].stop().await?;
+    let is_alone = async || cluster.client.partition(0, "orders", 0).await.is_ok_and(|it| it.isr == [0]);
+    until("broker 0 is the only replica in sync", is_alone).await?;
+    let refusal = cluster.client.try_write(0, "orders", 0, 100).await.err();
+    let seen = refusal.as_deref().unwrap_or("100 messages were acknowledged with one copy");
+    run.check(&format!("{when}, a write with one replica is refused"), seen == "NotEnoughReplicas", seen);
+    match stage {
+        Stage::BeforeGo | Stage::AfterGo => cluster.brokers[1].start().await?,
+        Stage::OnKafka4 => cluster.brokers[1].start_in_kraft_mode().await?,
+    }
+    cluster.wait_until_in_sync().await
+}
