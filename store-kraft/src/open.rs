@@ -455,7 +455,7 @@ async fn start(
     let raft_log = raft_log.purging_behind(durable.subscribe());
     let held = watch::Sender::new(sidecar.hold.map(Offset));
     let watermark = watch::Sender::new(watermark);
-    let persisting = watermark::persist(disk.clone(), layout.raft(), Arc::clone(&lock), watermark.subscribe());
+    let persisting = watermark::persist(disk.clone(), layout.raft(), watermark.subscribe());
     let state = StateMachine::new(sidecar, log, images, raft_log.table());
     let view = watch::Sender::new(View::default());
     let view_receiver = view.subscribe();

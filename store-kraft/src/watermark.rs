@@ -2,7 +2,6 @@
 //! leader's announcements, so that any later leader can tell that ZooKeeper was restored from a backup.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use metadata_core::id::{Offset, ZkControllerEpoch};
@@ -12,7 +11,6 @@ use tokio::sync::watch;
 use crate::codec::Kind;
 use crate::disk::Disk;
 use crate::log::damage::LogError;
-use crate::log::lock::DirectoryLock;
 use crate::sealed;
 
 /// The least time between two writes of the file, because under load the watermark rises with every batch.
@@ -39,20 +37,11 @@ pub(crate) fn read(raft_dir: &Path) -> Result<Option<ZkWatermark>, LogError> {
 }
 
 /// Writes the watermark whenever it has risen, while the log is open. A failure only makes the file older.
-pub(crate) async fn persist(
-    disk: Disk,
-    raft_dir: PathBuf,
-    lock: Arc<DirectoryLock>,
-    mut watermark: watch::Receiver<Option<ZkWatermark>>,
-) {
+pub(crate) async fn persist(disk: Disk, raft_dir: PathBuf, mut watermark: watch::Receiver<Option<ZkWatermark>>) {
     while watermark.changed().await.is_ok() {
         let Some(stored) = watermark.borrow_and_update().map(to_stored) else { continue };
-        let (disk, path, lock) = (disk.clone(), path(&raft_dir), Arc::clone(&lock));
-        let written = tokio::task::spawn_blocking(move || {
-            // The write goes on if the log is closed meanwhile, so no other process may open the directory yet.
-            let _lock = lock;
-            sealed::write(&disk, &path, Kind::Watermark, &stored)
-        });
+        let (disk, path) = (disk.clone(), path(&raft_dir));
+        let written = tokio::task::spawn_blocking(move || sealed::write(&disk, &path, Kind::Watermark, &stored));
         if let Ok(Err(error)) = written.await {
             tracing::warn!(%error, "ZooKeeper's position was not saved");
         }
