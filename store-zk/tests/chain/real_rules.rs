@@ -125,6 +125,14 @@ fn real_secrets_are_the_brokers_alone_by_their_full_path() {
         story.is_told(&store).await;
 
         let owner = identified.connect().await.expect("a session with an identity");
+        // The child of /controller has Kafka's access list too, and a successor replaces it and removes it.
+        let guard = store_zk::znode::path::CONTROLLER_GUARD;
+        root.multi(vec![ZkOp::delete(format!("/kafka{guard}"), None)]).await.expect_err("only Kafka's user may");
+        let claimed = store.claim(&crate::story::leader(2), &story.log()).await.expect("a successor's claim");
+        owner.multi(vec![ZkOp::delete("/controller", None)]).await.expect_err("it has a child");
+        store.writer(claimed).await.expect("its writer").prepare_finalization().await.expect("the child is removed");
+        assert_eq!(owner.exists(guard).await.expect("an answer"), None);
+
         let (mut secret, mut open) = (0, 0);
         for parent in ["/config/users", "/config/brokers", "/delegation_token/tokens", "/config/topics"] {
             for name in owner.get_children(parent).await.expect("a list").names {
