@@ -247,3 +247,22 @@ async fn a_standing_order_is_known_to_each_later_leader_and_to_one_that_is_added
         until("it was taken back", || log.standing_order().is_none()).await;
     }
 }
+
+/// By default openraft asserts that a follower never loses what it has confirmed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_is_put_back_from_a_copy_catches_up_and_the_leader_goes_on() {
+    let mut quorum = Quorum::of_three().await;
+    let (leader, epoch) = quorum.leader().await;
+    let follower = quorum.logs().map(|(id, _)| id).find(|id| *id != leader.options().node_id).unwrap();
+    quorum.reaches(make_topics(&leader, epoch, 0..3).await).await;
+    quorum.stop(follower).await;
+    let (dir, copy) = (quorum.dir_of(follower), quorum.dir_of(NEW));
+    assert!(std::process::Command::new("cp").arg("-a").args([&dir, &copy]).status().unwrap().success());
+    quorum.start(follower).await;
+    quorum.reaches(make_topics(&leader, epoch, 3..9).await).await;
+    quorum.stop(follower).await;
+    std::fs::remove_dir_all(&dir).unwrap();
+    std::fs::rename(&copy, &dir).unwrap();
+    quorum.start(follower).await;
+    quorum.reaches(make_topics(&leader, epoch, 9..12).await).await;
+}
