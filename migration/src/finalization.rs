@@ -3,7 +3,7 @@
 //!
 //! | guard | refused while |
 //! | --- | --- |
-//! | brokers | one is alive in `/brokers/ids`, is registered as a ZooKeeper-mode broker, or has replicas and is not registered as a KRaft broker |
+//! | brokers | one is alive in `/brokers/ids`, is registered as a ZooKeeper-mode broker, or has replicas and does not run as a KRaft broker |
 //! | controllers | another voter has `zookeeper.metadata.migration.enable`, or has not announced it; not checked when an operator runs `finalize`, which works with the flag set |
 //! | divergence | a znode differs from what the log says, or the comparison looked at nothing |
 //! | requests | an old tool has left a request in ZooKeeper that was not carried out |
@@ -38,6 +38,14 @@ pub enum Blocker {
     },
     /// A broker has replicas and is not registered as a KRaft broker.
     NotMigrated {
+        /// The broker's id.
+        id: NodeId,
+        /// How many replicas it has.
+        replicas: u64,
+    },
+    /// A broker has replicas and is registered as a KRaft broker, but fenced. If it can't run in KRaft mode, only a
+    /// rollback brings those replicas back.
+    Fenced {
         /// The broker's id.
         id: NodeId,
         /// How many replicas it has.
@@ -82,6 +90,9 @@ impl fmt::Display for Blocker {
                 "broker {id} has {replicas} replicas and is not registered in KRaft mode: start it in KRaft mode, or move \
                  its replicas away"
             ),
+            Self::Fenced { id, replicas } => {
+                write!(f, "broker {id} has {replicas} replicas and is fenced: start it, or move its replicas away")
+            }
             Self::BrokersUnknown => f.write_str("/brokers/ids can't be read now: try again"),
             Self::Controller(text) => write!(f, "{text}, so the migration is not finalized automatically"),
             Self::Divergent { znodes, first } => write!(
@@ -168,8 +179,11 @@ fn brokers_left(image: &MetadataImage, present: &BTreeMap<NodeId, BrokerPresence
     blockers
         .extend(in_zookeeper_mode.map(|(id, broker)| Blocker::RegisteredInZooKeeperMode { id, fenced: broker.fenced }));
     // There is no list of all brokers, so the replica assignments serve as one (KIP-866, S48).
-    let missing = replicas.into_iter().filter(|(id, _)| !present.contains_key(id) && registered(id).is_none());
-    blockers.extend(missing.map(|(id, replicas)| Blocker::NotMigrated { id, replicas }));
+    let absent = replicas.into_iter().filter(|(id, _)| !present.contains_key(id));
+    blockers.extend(absent.filter_map(|(id, replicas)| match registered(&id) {
+        None => Some(Blocker::NotMigrated { id, replicas }),
+        Some(broker) => (broker.fenced && !broker.is_migrating_zk_broker).then_some(Blocker::Fenced { id, replicas }),
+    }));
 }
 
 /// The guards on the content of ZooKeeper, which was compared with `image`.
@@ -217,6 +231,7 @@ mod tests {
             let broker = RegisterBrokerRecord {
                 broker_id,
                 is_migrating_zk_broker: *is_migrating_zk_broker,
+                fenced: *is_migrating_zk_broker,
                 ..Default::default()
             };
             delta.replay(&broker.into()).unwrap();
@@ -254,6 +269,16 @@ mod tests {
         }
         let unknown = blockers(&image(&[]), None, None, FinalizeOptions::default());
         assert_eq!(unknown, vec![Blocker::BrokersUnknown]);
+    }
+
+    #[test]
+    fn a_broker_that_has_registered_in_kraft_mode_and_does_not_run_is_missed() {
+        let mut delta = MetadataDelta::new(&image(&[(1, false)]));
+        delta
+            .replay(&RegisterBrokerRecord { broker_id: NodeId(2), fenced: true, ..Default::default() }.into())
+            .unwrap();
+        let found = blockers(delta.image(), Some(&present(&[])), None, FinalizeOptions::default());
+        assert_eq!(found, [Blocker::Fenced { id: NodeId(2), replicas: 1 }]);
     }
 
     #[test]

@@ -78,6 +78,9 @@ fn brokers(image: &MetadataImage, judgement: &mut Judgement) {
         judgement.notes.push("no broker is running, so the controllers' settings were not compared".to_owned());
     }
     judgement.notes.extend(named(fenced).map(|who| format!("{who} fenced: no heartbeat was received lately")));
+    let unregistered = image.topics().tally().brokers().filter(|id| image.cluster().broker(*id).is_none());
+    let unregistered = named(unregistered.map(|id| format!("broker {id}")).collect());
+    judgement.notes.extend(unregistered.map(|who| format!("{who} assigned replicas, but not registered")));
     let leaderless = image.topics().all_partitions().filter(|(_, partition)| partition.leader.is_none());
     let leaderless = leaderless
         .map(|(key, _)| format!("{}-{}", image.topics().name(key.topic_id).map_or("", |name| name), key.partition));

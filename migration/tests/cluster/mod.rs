@@ -187,7 +187,12 @@ impl Cluster {
         let epoch = self.log.leadership(None).await.expect("the log runs").epoch;
         for broker_id in ids {
             let end = self.log.image().position().end_offset;
-            let broker = RegisterBrokerRecord { broker_id, broker_epoch: BrokerEpoch(end.0), ..Default::default() };
+            let broker = RegisterBrokerRecord {
+                broker_id,
+                broker_epoch: BrokerEpoch(end.0),
+                fenced: false,
+                ..Default::default()
+            };
             let records = vec![VersionedRecord::new(broker, 1)];
             let append = Append { epoch, expected: Some(end), txn: Txn::None, records };
             self.log.append(append).await.expect("the broker is registered");

@@ -117,6 +117,17 @@ fn what_is_worth_knowing_keeps_nobody() {
     assert!(judged(&image(vec![away.into()]), "3.9").notes.iter().any(|note| note.starts_with("no broker is running")));
 }
 
+#[test]
+fn a_broker_that_has_replicas_and_never_registered_is_named() {
+    let replicas = vec![NodeId(1), NodeId(5)];
+    let partition =
+        PartitionRecord { topic_id: ORDERS, replicas, isr: vec![NodeId(1)], leader: NodeId(1), ..Default::default() };
+    assert_eq!(
+        judged(&image(vec![partition.into()]), "3.9").notes,
+        ["broker 5 is assigned replicas, but not registered"]
+    );
+}
+
 /// Each would form its own quorum.
 #[test]
 fn controllers_that_do_not_know_all_others_do_not_take_over() {
