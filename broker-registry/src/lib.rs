@@ -35,7 +35,7 @@ pub use plan::{
     registrations,
 };
 pub use presence::{Presence, PresenceChange};
-pub use readiness::{Assessment, BrokerStanding, Readiness, Service, assess};
+pub use readiness::{Assessment, BrokerStanding, ProbeResult, Readiness, Service, assess};
 pub use reasons::{BrokerWarning, UnreadyBroker, UnreadyReason};
 pub use registration::{RegistrationRefusal, RegistrationRequest, ResponseError, check_registration};
 pub use sessions::{BrokerSession, BrokerSessions, Heartbeat, RefusedRequest};

@@ -5,19 +5,25 @@
 //! | none | no controller | none | ready: the cluster is empty |
 //! | any | any | some | not ready: those brokers are missing |
 //! | some | no controller | any | not ready: claiming would leave them without a controller |
-//! | all registered | a channel | none, or on registered ones | ready |
+//! | all registered, and each has passed a probe | a channel | none | ready |
+//! | one that was not probed yet, or can't be reached | a channel | any | not ready |
 //! | some not registered | a channel | any | not ready: those are named |
 //! | any | no controller, and the operator knows | any | ready, and the report keeps naming the unserved brokers |
 //! | any | any | on a controller's id | not ready: that id is a broker's, alive or not |
 //! | one of another cluster, or two with one id | any | any | not ready |
 //! | one that does not accept the controller's requests | a channel | any | not ready |
+//!
+//! The operator may leave a broker out that is missing or can't be reached ([`Assessment::leaving_out`]). The
+//! operator's `go` itself is not judged here: it is a condition of the claim, in the table of `migration::driver`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use metadata_core::brokers::BrokerPresence;
+use metadata_core::brokers::{BrokerIncarnation, BrokerPresence};
 use metadata_core::id::NodeId;
+use metadata_core::record::ZkMigrationState;
 
 use crate::facts::{BrokerFacts, BrokerMode};
+use crate::incarnation::watched_czxid;
 use crate::obstacles::{id_was_generated, obstacles};
 use crate::reasons::{BrokerWarning, UnreadyBroker, UnreadyReason};
 use crate::view::ClusterView;
@@ -31,6 +37,17 @@ pub enum Service {
     NoneByOperatorsWord,
     /// A broker channel. It sends to registered brokers only, so every broker that is present must be registered.
     Served,
+}
+
+/// What a probe found out about one run of a broker. A text is half a sentence about the broker.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ProbeResult {
+    /// It accepts the controller's requests, and its settings and its topic ids allow a takeover.
+    Passed,
+    /// It could not be asked anything: the connection, the login or the first request failed.
+    Unreachable(String),
+    /// It accepts the controller's requests, but a later check failed, for example that of its topic ids.
+    Failed(String),
 }
 
 /// The result of the assessment.
@@ -75,42 +92,67 @@ pub struct Assessment {
     pub verdict: Readiness,
     /// Every broker that is present, registered, or has replicas, in the order of their ids.
     pub brokers: Vec<BrokerStanding>,
+    service: Service,
 }
 
 impl Assessment {
-    /// The same, held back by brokers that don't accept the controller's requests, with the reasons: a claim would
-    /// leave them without a controller.
+    /// The same after the copy, with the reasons why brokers don't accept the controller's requests.
     #[must_use]
     pub fn with_untold(self, untold: &BTreeMap<NodeId, String>) -> Self {
-        self.held_back(|id| untold.get(&id).cloned().map(UnreadyReason::Untold))
+        self.held_back(|it| {
+            untold.get(&it.facts.id).filter(|_| it.facts.in_zookeeper).cloned().map(UnreadyReason::Untold)
+        })
     }
 
-    /// The same until the operator runs `go`: every broker that could be taken over waits for that.
+    /// The same before the copy, held back by every broker in `/brokers/ids` that has not passed a probe. `probes` has
+    /// the last result for each registered run of a broker. A missing broker keeps the reason for which it failed.
     #[must_use]
-    pub fn awaiting_go(self) -> Self {
-        let could_be = matches!(self.verdict, Readiness::Ready { .. });
-        self.held_back(|_| could_be.then_some(UnreadyReason::AwaitsGo))
+    pub fn with_probes(self, probes: &BTreeMap<NodeId, ProbeResult>) -> Self {
+        self.held_back(|it| match (it.facts.in_zookeeper, probes.get(&it.facts.id)) {
+            (true, Some(ProbeResult::Unreachable(why))) => Some(UnreadyReason::Unreachable(why.clone())),
+            (is_present, Some(ProbeResult::Failed(why))) if is_present || it.replicas > 0 => {
+                Some(UnreadyReason::Untold(why.clone()))
+            }
+            // A broker that can't be registered is not probed, and has a better reason already.
+            (true, None) if it.unready.is_empty() => Some(UnreadyReason::NotProbed),
+            _ => None,
+        })
     }
 
-    /// Whether the brokers could be taken over, and wait only for the operator's `go`.
-    pub fn awaits_go(&self) -> bool {
-        self.brokers.iter().any(|broker| broker.unready.contains(&UnreadyReason::AwaitsGo))
+    /// The same without waiting for these brokers if they are missing or can't be reached; those reasons become
+    /// warnings. A running broker that has failed a probe still prevents the claim, because it could harm others: with
+    /// an old protocol, for example, it would hand out producer ids twice.
+    #[must_use]
+    pub fn leaving_out(mut self, left_out: &BTreeSet<NodeId>) -> Self {
+        for it in self.brokers.iter_mut().filter(|it| left_out.contains(&it.facts.id)) {
+            let is_present = it.facts.in_zookeeper;
+            let waived = it.unready.extract_if(.., |reason| {
+                reason.is_absence() || !is_present && matches!(reason, UnreadyReason::Untold(_))
+            });
+            it.warnings.extend(waived.map(BrokerWarning::LeftOut));
+        }
+        self.judged_again()
     }
 
-    /// The same, with one more reason for each broker in ZooKeeper that has one.
-    fn held_back(mut self, reason: impl Fn(NodeId) -> Option<UnreadyReason>) -> Self {
-        let mut waiting = Vec::new();
-        for it in self.brokers.iter_mut().filter(|it| it.facts.in_zookeeper) {
-            let Some(reason) = reason(it.facts.id) else { continue };
-            it.unready.push(reason.clone());
-            waiting.push(UnreadyBroker { id: it.facts.id, reason });
+    /// The same, with one more reason for each broker that has one.
+    fn held_back(mut self, reason: impl Fn(&BrokerStanding) -> Option<UnreadyReason>) -> Self {
+        for it in &mut self.brokers {
+            it.unready.extend(reason(it));
         }
-        match &mut self.verdict {
-            Readiness::Waiting(others) => others.append(&mut waiting),
-            Readiness::Ready { .. } if waiting.is_empty() => {}
-            ready => *ready = Readiness::Waiting(waiting),
-        }
-        self
+        self.judged_again()
+    }
+
+    fn judged_again(self) -> Self {
+        Self::of(self.brokers, self.service)
+    }
+
+    fn of(brokers: Vec<BrokerStanding>, service: Service) -> Self {
+        let waiting = brokers
+            .iter()
+            .flat_map(|it| it.unready.iter().map(|reason| UnreadyBroker { id: it.facts.id, reason: reason.clone() }))
+            .collect();
+        let present = brokers.iter().filter(|it| it.facts.in_zookeeper).map(|it| it.facts.id).collect();
+        Self { verdict: verdict(waiting, present, service), brokers, service }
     }
 
     /// The brokers that still run in ZooKeeper mode, as far as is known, in the order of their ids: finalization must
@@ -134,18 +176,13 @@ pub fn assess(view: &ClusterView<'_>, assigned: &BTreeMap<NodeId, u64>, service:
         watched.chain(registered).chain(view.sessions.ids()).chain(assigned.keys().copied()).collect();
     let brokers: Vec<_> =
         ids.into_iter().map(|id| standing(id, view, assigned.get(&id).copied().unwrap_or_default(), service)).collect();
-    let waiting = brokers
-        .iter()
-        .flat_map(|it| it.unready.iter().map(|reason| UnreadyBroker { id: it.facts.id, reason: reason.clone() }))
-        .collect();
-    let present = view.watched.into_iter().flat_map(|brokers| brokers.keys().copied()).collect();
-    Assessment { verdict: verdict(waiting, present, service), brokers }
+    Assessment::of(brokers, service)
 }
 
 fn standing(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: Service) -> BrokerStanding {
     let facts = BrokerFacts::gather(id, view);
     let mut reasons = match view.present(id) {
-        Some(presence) => reasons_of_present(id, presence, &facts, view, service),
+        Some(presence) => reasons_of_present(id, presence, view, service),
         None => reasons_of_absent(&facts, view, replicas),
     };
     let controller = view.settings.controllers.contains(&id);
@@ -165,23 +202,31 @@ fn standing(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: Service)
 fn reasons_of_present(
     id: NodeId,
     presence: &BrokerPresence,
-    facts: &BrokerFacts,
     view: &ClusterView<'_>,
     service: Service,
 ) -> Vec<UnreadyReason> {
     let mut reasons = obstacles(id, presence, view);
     if service != Service::Served {
         reasons.push(UnreadyReason::Unserved);
-    } else if reasons.is_empty() && !facts.registered.is_some_and(|it| it.is_migrating_zk_broker) {
+    } else if reasons.is_empty() && !is_registered(id, presence, view) {
         reasons.push(UnreadyReason::NotRegistered);
     }
     reasons
 }
 
-/// As in Kafka, a registered broker is enough, fenced or not: brokers that are down now get their requests when they
-/// return.
+/// Whether the log has this run of a broker in ZooKeeper mode, and not only an earlier one.
+fn is_registered(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) -> bool {
+    let registered = view.image.cluster().broker(id).filter(|it| it.is_migrating_zk_broker);
+    registered.is_some_and(|it| {
+        watched_czxid(it.incarnation_id).is_none_or(|czxid| presence.incarnation == BrokerIncarnation::Znode { czxid })
+    })
+}
+
+/// Kafka is content with a broker that was registered once. Before the copy we are not, because a broker that is down
+/// can't be probed. Afterwards it gets its requests when it returns.
 fn reasons_of_absent(facts: &BrokerFacts, view: &ClusterView<'_>, replicas: u64) -> Vec<UnreadyReason> {
-    let missing = replicas > 0 && facts.registered.is_none();
+    let is_before_copy = view.image.zk_migration_state() == ZkMigrationState::PreMigration;
+    let missing = replicas > 0 && (is_before_copy || facts.registered.is_none());
     let missing = missing.then_some(UnreadyReason::Missing { replicas });
     let principal = view.sessions.asks_in_vain(facts.id).map(str::to_owned);
     missing.into_iter().chain(principal.map(|principal| UnreadyReason::MayNotRead { principal })).collect()

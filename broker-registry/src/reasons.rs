@@ -72,8 +72,10 @@ pub enum UnreadyReason {
     },
     /// It does not accept the controller's requests, for this reason.
     Untold(String),
-    /// It could be taken over as it is, but the operator has not run `go` yet.
-    AwaitsGo,
+    /// This run of it has not been probed yet, so nothing is known about its settings and its topic ids.
+    NotProbed,
+    /// A probe did not reach it, for this reason, so nothing is known about its settings and its topic ids.
+    Unreachable(String),
 }
 
 impl fmt::Display for UnreadyReason {
@@ -123,7 +125,8 @@ impl fmt::Display for UnreadyReason {
                 "asks for the metadata log as {principal}, which may not act for the cluster: name it in the controllers' super.users"
             ),
             Self::Untold(why) => write!(f, "can't be served: {why}"),
-            Self::AwaitsGo => f.write_str("is ready; run `zk2kraft go` to take it over"),
+            Self::NotProbed => f.write_str("has not been asked for its settings and its topic ids yet"),
+            Self::Unreachable(why) => write!(f, "can't be reached by the controllers: {why}"),
         }
     }
 }
@@ -134,6 +137,8 @@ impl fmt::Display for UnreadyReason {
 pub enum BrokerWarning {
     /// The migration would wait for it, but the operator has waived this reason.
     Waived(UnreadyReason),
+    /// The migration would wait for it, but the operator has left it out of the takeover.
+    LeftOut(UnreadyReason),
     /// Its id may have been generated.
     PerhapsGeneratedId {
         /// Ids up to this one (inclusive) are never generated.
@@ -157,6 +162,7 @@ impl fmt::Display for BrokerWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Waived(reason) => write!(f, "{reason} (ignored because of --unserved-brokers)"),
+            Self::LeftOut(reason) => write!(f, "{reason} (ignored because of --without-broker)"),
             Self::PerhapsGeneratedId { reserved_max } => {
                 let setting = "reserved.broker.max.id";
                 let default = if *reserved_max == RESERVED_BROKER_MAX_ID { ", the default" } else { "" };
@@ -206,6 +212,11 @@ impl fmt::Display for UnreadyBroker {
 }
 
 impl UnreadyReason {
+    /// Whether the broker can't be asked anything, because it is down or can't be reached.
+    pub fn is_absence(&self) -> bool {
+        matches!(self, Self::Missing { .. } | Self::Unreachable(_))
+    }
+
     /// Whether this reason is waived if the operator has confirmed that no controller needs to serve the brokers
     /// (`--unserved-brokers`). That covers only reasons about serving them, not a risk of mixing up two clusters or two
     /// brokers with one id.
@@ -221,7 +232,8 @@ impl UnreadyReason {
             | Self::GeneratedId { .. }
             | Self::MayNotRead { .. }
             | Self::Untold(_)
-            | Self::AwaitsGo => true,
+            | Self::NotProbed
+            | Self::Unreachable(_) => true,
             // An entry of an old format shows only that it is old; any other number was set on purpose.
             Self::OtherMetadataVersion { supported, .. } => {
                 supported.source == BrokerSource::ZooKeeper && supported.value.max() < MetadataVersion::LOWEST.level()

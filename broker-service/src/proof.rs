@@ -75,8 +75,10 @@ pub struct Acts {
     pub names: Option<NodeId>,
     /// Whether it has asked for an ISR change, and got an answer.
     pub isr: bool,
-    /// Whether it has no ISR to change, because none of its partitions has another replica in sync.
-    pub shares_nothing: bool,
+    /// Whether it has no ISR to change, because there is no other broker that could follow it.
+    pub is_alone: bool,
+    /// Whether the operator has left it out, so that it is not made to ask for anything.
+    pub is_left_out: bool,
     /// Whether it has asked for producer ids, and got an answer.
     pub producer_ids: bool,
 }
@@ -102,6 +104,8 @@ pub enum Lack {
     NamesNone,
     /// It has not asked for an ISR change.
     Isr,
+    /// It has not shown everything, and is not made to, because the operator has left it out.
+    LeftOut,
     /// It has not asked for producer ids.
     ProducerIds,
 }
@@ -133,7 +137,12 @@ impl fmt::Display for Lack {
                  can't reach or authenticate to the controller",
             ),
             Self::ProducerIds => f.write_str(
-                "has not asked this controller for producer ids (AllocateProducerIds): new producers would hang",
+                "has not asked this controller for producer ids (AllocateProducerIds), so new producers would hang: \
+                 check its log for errors that it can't reach or authenticate to the controller",
+            ),
+            Self::LeftOut => f.write_str(
+                "was left out (--without-broker), and has not shown that it works with this controller: to test it, \
+                 restart it, or run `zk2kraft go` again and don't name it",
             ),
         }
     }
@@ -159,18 +168,24 @@ impl Evidence {
         let waits = delivery.unanswered.map(|request| now.saturating_duration_since(request.since));
         lacks.extend(waits.filter(|waits| *waits > ANSWERS_WITHIN).map(Lack::Unanswered));
         let Some(acts) = self.acts else { return lacks };
-        match acts.names {
-            None => lacks.push(Lack::NamesNone),
-            Some(named) if named != own => lacks.push(Lack::NamesAnother(named)),
-            Some(_) => {}
-        }
-        if !acts.isr && !acts.shares_nothing {
-            lacks.push(Lack::Isr);
-        }
-        if !acts.producer_ids {
-            lacks.push(Lack::ProducerIds);
-        }
+        let missing = acts.lacks(own);
+        lacks.extend(if acts.is_left_out && !missing.is_empty() { vec![Lack::LeftOut] } else { missing });
         lacks
+    }
+}
+
+impl Acts {
+    fn lacks(self, own: NodeId) -> Vec<Lack> {
+        let name = match self.names {
+            None => Some(Lack::NamesNone),
+            Some(named) => (named != own).then_some(Lack::NamesAnother(named)),
+        };
+        // It is not prompted for an ISR before it has asked for producer ids.
+        let request = match self.producer_ids {
+            false => Some(Lack::ProducerIds),
+            true => (!self.isr && !self.is_alone).then_some(Lack::Isr),
+        };
+        name.into_iter().chain(request).collect()
     }
 }
 
@@ -186,7 +201,7 @@ mod tests {
     #[test]
     fn a_broker_works_with_this_controller_once_it_has_shown_each_act() {
         let now = Instant::now() + Duration::from_secs(3600);
-        let acts = Acts { names: Some(OWN), isr: true, shares_nothing: false, producer_ids: true };
+        let acts = Acts { names: Some(OWN), isr: true, producer_ids: true, ..Acts::default() };
         let taken = Delivery { answered_everything: true, told: Some(Offset(9)), ..Delivery::default() };
         let of = |delivery: Delivery, acts| Evidence { delivery: Some(delivery), acts, failed_directory: None };
         let waits = |seconds| {
@@ -219,8 +234,10 @@ mod tests {
             ("another controller", shown(Acts { names: Some(NodeId(2)), ..acts }), vec![Lack::NamesAnother(NodeId(2))]),
             ("no word on it", shown(Acts { names: None, ..acts }), vec![Lack::NamesNone]),
             ("no ISR", shown(Acts { isr: false, ..acts }), vec![Lack::Isr]),
-            ("none to ask for", shown(Acts { isr: false, shares_nothing: true, ..acts }), vec![]),
+            ("none to ask for", shown(Acts { isr: false, is_alone: true, ..acts }), vec![]),
             ("no producer ids", shown(Acts { producer_ids: false, ..acts }), vec![Lack::ProducerIds]),
+            ("not asked yet", shown(Acts::default()), vec![Lack::NamesNone, Lack::ProducerIds]),
+            ("left out", shown(Acts { is_left_out: true, ..Acts::default() }), vec![Lack::LeftOut]),
             ("with migration settings", of(taken.clone(), None), vec![]),
         ] {
             assert_eq!(evidence.lacks(OWN, now), lacks, "{what}");

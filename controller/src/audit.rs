@@ -87,9 +87,10 @@ fn command(request: &Request) -> Option<String> {
             format!("go{}{without}", flag(order.trial_seconds.is_some(), "trial"))
         }
         Request::AllowRestart { question, .. } => format!(
-            "restart{}{}",
+            "restart{}{}{}",
             flag(question.despite_partitions, "despite-partitions"),
-            flag(question.despite_listeners, "despite-listeners")
+            flag(question.despite_listeners, "despite-listeners"),
+            flag(question.despite_loss, "despite-loss")
         ),
         Request::Finalize { despite_brokers } => format!("finalize{}", flag(*despite_brokers, "despite-brokers")),
         Request::Rollback { dry_run: false, despite_brokers, .. } => {
@@ -106,7 +107,7 @@ fn command(request: &Request) -> Option<String> {
         Request::Random { .. } => return None,
         Request::Status
         | Request::Health
-        | Request::CheckGo
+        | Request::CheckGo { .. }
         | Request::CheckFinalize { .. }
         | Request::Roll(_)
         | Request::ReturnPermits { .. }

@@ -62,7 +62,7 @@ use crate::roll::{Permits, Restarts};
 use crate::rollback::seal::Seal;
 use crate::rollback::{GivingBack, follow_seal};
 use crate::settings::SettingsCheck;
-use crate::takeover::{Takeover, Verdict};
+use crate::takeover::{Standing, Takeover, Verdict};
 
 /// How long dual-write may take to settle what is in flight, before a comparison gives up.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
@@ -172,7 +172,7 @@ pub struct Controller {
     /// How the takeover of brokers without migration settings ended; `None` if this controller can't take any over.
     pub(crate) takeover: Option<Arc<watch::Sender<Option<Verdict>>>>,
     /// How brokers were before their restart; `None` if this controller serves none.
-    pub(crate) restarts: Option<Restarts>,
+    pub(crate) restarts: Option<Arc<Restarts>>,
     /// Compares this controller's settings with the brokers'; `None` if it serves none.
     pub(crate) settings_check: Option<Arc<SettingsCheck>>,
     /// Which brokers operators are about to restart.
@@ -182,7 +182,7 @@ pub struct Controller {
     /// The Apache Kafka controller that would replace this one.
     pub(crate) successor: Option<Successor>,
     settings: ZkSettings,
-    _attended: [Option<Attended>; 5],
+    _attended: [Option<Attended>; 6],
     _comparing_settings: Option<Attended>,
     /// Answers brokers, until the controller stops.
     serving: std::sync::Mutex<Option<(Serving, Attended)>>,
@@ -347,12 +347,17 @@ impl Controller {
         admin.topics.controller = Some(data_dir.node_id);
         admin.controllers = brokers.iter().flat_map(|brokers| brokers.advertised.keys().copied()).collect();
         let rules = Rules { admin: admin.clone(), serves: brokers.is_some() };
-        let restarts = brokers.as_ref().map(|it| Restarts::new(it.channel.clone(), it.inter_broker_listener.clone()));
+        let restarts =
+            brokers.as_ref().map(|it| Arc::new(Restarts::new(it.channel.clone(), it.inter_broker_listener.clone())));
+        let observing = restarts
+            .clone()
+            .map(|restarts| log.attend("observing the brokers", restarts.observe(Arc::<KraftLog>::clone(&log))));
         let settings_check = brokers.as_ref().map(|brokers| Arc::new(SettingsCheck::new(brokers)));
         let comparing_settings =
             settings_check.clone().map(|check| log.attend("comparing settings", check.watch(Arc::clone(&log))));
         let serving = match brokers {
             Some(brokers) => {
+                let ordered = Arc::clone(&log);
                 let options = ServeOptions {
                     node_id: data_dir.node_id,
                     cluster_id: data_dir.cluster_id.clone(),
@@ -364,6 +369,9 @@ impl Controller {
                     limits: answering.limits,
                     among_brokers: brokers.among_brokers,
                     deliveries,
+                    left_out: Arc::new(move || {
+                        Standing::of(&ordered).map(|it| it.left_alone(&ordered.image())).unwrap_or_default()
+                    }),
                 };
                 let observed = Arc::<KraftLog>::clone(&log);
                 let serving = Serving::start(observed, handle.clone(), writer.clone(), &brokers.listen, options).await;
@@ -429,7 +437,14 @@ impl Controller {
             scrapers: Scrapers::default(),
             successor,
             settings,
-            _attended: [Some(following_seal), Some(feeding_gate), Some(finishing), opening_again, taking_over],
+            _attended: [
+                Some(following_seal),
+                Some(feeding_gate),
+                Some(finishing),
+                opening_again,
+                taking_over,
+                observing,
+            ],
         })
     }
 

@@ -23,7 +23,7 @@ impl Handler for Controller {
             Request::Status => to_value(self.status().await),
             Request::Health => to_value(self.health()),
             Request::Go { order } => to_value(self.go(order).await?),
-            Request::CheckGo => to_value(self.check_go().await?),
+            Request::CheckGo { without } => to_value(self.check_go(&without).await?),
             Request::CheckFinalize { despite_brokers } => to_value(self.check_finalize(despite_brokers).await?),
             Request::Roll(question) => to_value(self.roll(&question).await?),
             Request::AllowRestart { question, by } => to_value(self.allow_restart(question, &by).await?),

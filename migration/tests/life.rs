@@ -915,8 +915,12 @@ async fn the_word_to_take_brokers_over_holds_until_it_is_taken_back_or_the_claim
         })
         .await;
     };
+    let go = async || {
+        let epoch = handle.watch().borrow().leadership.expect("it leads").epoch;
+        handle.go(epoch, [].into()).await
+    };
     waits_for("asleep").await;
-    handle.go().await.expect("it runs");
+    go().await.expect("it runs");
     assert_eq!(handle.not_now().await.expect("it runs"), State::WaitForBrokers);
 
     // The obstacle is gone, but nothing happens without the operator's go.
@@ -925,8 +929,24 @@ async fn the_word_to_take_brokers_over_holds_until_it_is_taken_back_or_the_claim
     tokio::time::sleep(std::time::Duration::from_secs(3600)).await;
     assert_eq!(handle.watch().borrow().state, State::WaitForBrokers);
 
-    handle.go().await.expect("it runs");
+    go().await.expect("it runs");
     reach(&handle, |status| status.state == State::DualWrite).await;
     assert_eq!(handle.not_now().await.expect("it runs"), State::DualWrite, "too late");
+    end(handle, task).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn brokers_that_leave_zookeeper_are_not_taken_over_without_the_operators_go() {
+    let mut cluster = Cluster::holding(&MetadataImage::empty());
+    cluster.channel = Some(Arc::new(Channel::default()));
+    let at = Endpoint { host: "h".to_owned(), port: 9092, security_protocol: 0 };
+    cluster.options.among_brokers = [("PLAINTEXT".to_owned(), at)].into();
+    cluster.watch_reports(broker(4));
+    let (handle, task) = cluster.start(Service::Served);
+    cluster.log.elect(CONTROLLER);
+    reach(&handle, |status| status.reason.as_ref().is_some_and(|reason| reason.contains("zk2kraft go"))).await;
+    cluster.watch_reports(Ok(BTreeMap::new()));
+    tokio::time::sleep(std::time::Duration::from_secs(600)).await;
+    assert_eq!((handle.watch().borrow().state, cluster.calls.count("claim")), (State::WaitForBrokers, 0));
     end(handle, task).await;
 }

@@ -74,11 +74,53 @@ fn with_a_channel_brokers_must_be_registered() {
     assert_eq!(verdict, Readiness::Ready { served: 2, unserved: vec![] });
     // S48: a third broker is known only by its replicas.
     assert_eq!(waiting(&world, &[(1, 3), (7, 4)], Service::Served), [(7, UnreadyReason::Missing { replicas: 4 })]);
-    // Registered is enough, as in Kafka: a broker that is down now gets its requests when it returns.
+    // Unlike in Kafka, it is not enough that a broker was registered once.
     world.go(1);
     world.settle();
-    assert_eq!(waiting(&world, &[(1, 3)], Service::Served), []);
-    assert_eq!(waiting(&world, &[(1, 3)], Service::None), [(2, UnreadyReason::Unserved)]);
+    assert_eq!(waiting(&world, &[(1, 3)], Service::Served), [(1, UnreadyReason::Missing { replicas: 3 })]);
+    // Nor that an earlier run of it is.
+    world.come(1, 6);
+    assert_eq!(waiting(&world, &[(1, 3)], Service::Served), [(1, UnreadyReason::NotRegistered)]);
+}
+
+/// Brokers 1 and 2 have replicas, and were registered.
+#[test]
+fn no_claim_with_no_broker_there_one_missing_or_one_not_yet_asked() {
+    use ProbeResult::{Failed, Passed};
+    use UnreadyReason::{NotProbed, Unreachable, Untold};
+    let missing = || UnreadyReason::Missing { replicas: 3 };
+    let (ids, silence) = (|| "other ids".to_owned(), || "no answer".to_owned());
+    let silent = || Some(ProbeResult::Unreachable(silence()));
+    // Which brokers have left, the probe of broker 2, which are left out, and what the claim waits for.
+    type Row<'a> = (&'a str, &'a [i32], Option<ProbeResult>, &'a [i32], Vec<(i32, UnreadyReason)>);
+    let rows: [Row<'_>; 12] = [
+        ("both have passed", &[], Some(Passed), &[], vec![]),
+        ("no broker is there", &[1, 2], Some(Passed), &[], vec![(1, missing()), (2, missing())]),
+        ("one is missing", &[2], Some(Passed), &[], vec![(2, missing())]),
+        ("it had failed", &[2], Some(Failed(ids())), &[], vec![(2, missing()), (2, Untold(ids()))]),
+        ("it is left out", &[2], Some(Failed(ids())), &[2], vec![]),
+        ("the other one is left out", &[2], Some(Passed), &[1], vec![(2, missing())]),
+        ("one was not asked yet", &[], None, &[], vec![(2, NotProbed)]),
+        ("and is left out", &[], None, &[2], vec![(2, NotProbed)]),
+        ("one can't be reached", &[], silent(), &[], vec![(2, Unreachable(silence()))]),
+        ("and is left out", &[], silent(), &[2], vec![]),
+        ("one runs and has failed", &[], Some(Failed(ids())), &[], vec![(2, Untold(ids()))]),
+        ("and is left out", &[], Some(Failed(ids())), &[2], vec![(2, Untold(ids()))]),
+    ];
+    for (what, gone, of_two, left_out, expected) in rows {
+        let mut world = World::new();
+        [1, 2].into_iter().for_each(|id| world.come(id, 5));
+        world.settle();
+        gone.iter().for_each(|id| world.go(*id));
+        world.settle();
+        let probes = [(NodeId(1), Passed)].into_iter().chain(of_two.map(|result| (NodeId(2), result))).collect();
+        let assessment = assessed(&world, &[(1, 3), (2, 3)], Service::Served).with_probes(&probes);
+        let reasons = match assessment.leaving_out(&left_out.iter().copied().map(NodeId).collect()).verdict {
+            Readiness::Ready { .. } => Vec::new(),
+            Readiness::Waiting(unready) => unready.into_iter().map(|it| (it.id.0, it.reason)).collect(),
+        };
+        assert_eq!(reasons, expected, "{what}, left out: {left_out:?}");
+    }
 }
 
 /// S49: every broker is reported with every reason.

@@ -7,6 +7,7 @@ use metadata_core::uuid::Uuid;
 use migration::propagate::{ControllerMode, Receiver};
 
 use super::connection::connect;
+use super::describe::setting_of;
 use super::link::Link;
 use super::security::ChannelSecurity;
 
@@ -46,6 +47,15 @@ impl BrokerConnection {
         R::Response: Decodable + HeaderVersion,
     {
         self.link.ask(request, version, self.own, ANSWER_BYTES_MAX).await.map_err(|trouble| trouble.to_string())
+    }
+
+    /// The effective value of a setting of broker `id`, which is the one at the other end; `None` if the broker does
+    /// not return it.
+    ///
+    /// # Errors
+    /// As [`Self::ask`].
+    pub async fn read_setting(&mut self, id: NodeId, name: &str) -> Result<Option<String>, String> {
+        setting_of(&mut self.link, self.own, id, name).await.map_err(|trouble| trouble.to_string())
     }
 
     /// Sends the same request `count` times, without waiting for each response. After an error the connection can't be

@@ -86,6 +86,20 @@ pub(super) async fn settings_of(link: &mut Link, own: NodeId, id: NodeId) -> Res
     described(&answer.results).map_err(|objection| Trouble::Passing(objection.to_string()))
 }
 
+/// The effective value of one setting; `None` if the broker does not return it.
+pub(super) async fn setting_of(
+    link: &mut Link,
+    own: NodeId,
+    id: NodeId,
+    name: &str,
+) -> Result<Option<String>, Trouble> {
+    let mut request = request(id);
+    request.resources.iter_mut().for_each(|resource| resource.configuration_keys = Some(vec![text(name)]));
+    let answer = link.ask(&request, VERSION, own, ANSWER_BYTES_MAX).await?;
+    let mut configs = answer.results.iter().flat_map(|result| &result.configs);
+    Ok(configs.find(|config| config.name.as_str() == name).and_then(|config| Some(config.value.as_ref()?.to_string())))
+}
+
 /// Reads the configuration of broker `id`, which listens at this address, and nothing else. The inner result is the
 /// broker's response, which may be that the controller may not read it.
 ///

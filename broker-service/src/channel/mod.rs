@@ -18,6 +18,7 @@ mod deletion;
 mod delivery;
 mod describe;
 mod encoded;
+mod end_offsets;
 mod followers;
 mod link;
 mod offline_replicas;
@@ -36,6 +37,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
+use broker_registry::ProbeResult;
 use metadata_core::brokers::AssignedTopics;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Offset};
@@ -50,6 +52,7 @@ use self::connection::{Turns, deliver};
 pub use self::delivery::{Deliveries, Delivery, Unanswered};
 pub use self::describe::{describe_broker, describe_broker_at, started_with};
 use self::encoded::Encodings;
+pub use self::end_offsets::{PartitionName, read_end_offsets};
 pub use self::followers::{Followable, ask_if_followable};
 pub use self::offline_replicas::OfflineReplicas;
 use self::probe::Probes;
@@ -125,9 +128,13 @@ impl TcpBrokerChannel {
 
 #[async_trait]
 impl BrokerChannel for TcpBrokerChannel {
-    async fn probe(&self, receivers: &[Receiver], own: NodeId) {
+    async fn probe(&self, receivers: &[Receiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
         let ids = topic_ids::TopicIds::of(&self.assigned);
-        self.probes.run(receivers, own, (&self.security, self.metadata_version, &ids), &self.troubles).await;
+        self.probes.run(receivers, own, (&self.security, self.metadata_version, &ids), &self.troubles).await
+    }
+
+    fn expire_probes(&self) {
+        self.probes.expire();
     }
 
     fn troubles(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use broker_registry::ProbeResult;
 use kafka_protocol::messages::StopReplicaRequest;
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::metadata_version::MetadataVersion;
@@ -15,6 +16,7 @@ use super::TcpBrokerChannel;
 use super::connection::{ANSWER_BYTES_MAX, allowed, connect};
 use super::describe::settings_of;
 use super::followers::can_follow;
+use super::link::Link;
 use super::security::ChannelSecurity;
 use super::settings::{ControllerSettings, reasons_against};
 use super::topic_ids::TopicIds;
@@ -48,6 +50,7 @@ impl TcpBrokerChannel {
 #[derive(Debug)]
 struct Probed {
     incarnation_id: IncarnationId,
+    result: ProbeResult,
     pauses: Pauses,
     /// When to ask again. After each refusal the wait is longer, so that no account gets locked.
     due: Instant,
@@ -58,14 +61,14 @@ impl Probes {
         self.tried.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Probes all brokers that are due, in parallel, and notes the results.
+    /// Probes all brokers that are due, in parallel. Returns the last result for each of `receivers`.
     pub(super) async fn run(
         &self,
         receivers: &[Receiver],
         own: NodeId,
         (security, metadata, ids): (&Arc<ChannelSecurity>, Option<MetadataVersion>, &Arc<TopicIds>),
         troubles: &Troubles,
-    ) {
+    ) -> BTreeMap<NodeId, ProbeResult> {
         let mut asking = JoinSet::new();
         for receiver in receivers.iter().filter(|receiver| self.is_due(receiver)).cloned() {
             let with = With {
@@ -75,14 +78,33 @@ impl Probes {
                 controllers: Arc::clone(&self.controllers),
             };
             asking.spawn(async move {
-                let outcome = ask(&receiver, &with, own).await;
+                let outcome = match reach(&receiver, &with.security, own).await {
+                    Ok(mut link) => Outcome::Asked(ask(&mut link, &receiver, &with, own).await.map(|()| link)),
+                    Err(trouble) => Outcome::Unreachable(trouble),
+                };
                 (receiver, outcome)
             });
         }
-        while let Some(Ok((receiver, outcome))) = asking.join_next().await {
-            troubles.note(receiver.id, outcome.as_ref().copied());
-            self.note(&receiver, &outcome);
+        let mut outcomes = asking.join_all().await;
+        outcomes.sort_by_key(|(receiver, _)| receiver.id);
+        // All brokers have their names from the same controller, and the response is large, so one of them is asked.
+        if let Some((_, outcome)) = outcomes.iter_mut().find(|(_, outcome)| outcome.trouble().is_none())
+            && let Outcome::Asked(Ok(link)) = outcome
+            && let Err(trouble) = ids.compare_names(link, own).await
+        {
+            *outcome = Outcome::Asked(Err(trouble));
         }
+        for (receiver, outcome) in &outcomes {
+            troubles.note(receiver.id, outcome.trouble().map_or(Ok(()), Err));
+            self.note(receiver, outcome);
+        }
+        let known = self.known();
+        receivers.iter().filter_map(|it| Some((it.id, known.get(&it.id)?.result.clone()))).collect()
+    }
+
+    /// Makes the brokers due that have passed. Those that have refused the controller keep their pause.
+    pub(super) fn expire(&self) {
+        self.known().retain(|_, it| it.result != ProbeResult::Passed);
     }
 
     fn is_due(&self, receiver: &Receiver) -> bool {
@@ -92,18 +114,39 @@ impl Probes {
             .is_none_or(|it| it.incarnation_id != receiver.incarnation_id || it.due <= Instant::now())
     }
 
-    fn note(&self, receiver: &Receiver, outcome: &Result<(), Trouble>) {
+    fn note(&self, receiver: &Receiver, outcome: &Outcome) {
         let mut known = self.known();
         let mut pauses = known.remove(&receiver.id).map(|it| it.pauses).unwrap_or_default();
-        let pause = match outcome {
-            Ok(()) => {
+        let pause = match outcome.trouble() {
+            None => {
                 pauses.told();
                 GOOD_FOR
             }
-            Err(trouble) => pauses.after(trouble),
+            Some(trouble) => pauses.after(trouble),
         };
-        let probed = Probed { incarnation_id: receiver.incarnation_id, pauses, due: Instant::now() + pause };
+        let result = match outcome {
+            Outcome::Unreachable(trouble) => ProbeResult::Unreachable(trouble.to_string()),
+            Outcome::Asked(Err(trouble)) => ProbeResult::Failed(trouble.to_string()),
+            Outcome::Asked(Ok(_)) => ProbeResult::Passed,
+        };
+        let probed = Probed { incarnation_id: receiver.incarnation_id, result, pauses, due: Instant::now() + pause };
         known.insert(receiver.id, probed);
+    }
+}
+
+/// How the probe of one broker ended.
+enum Outcome {
+    Unreachable(Trouble),
+    /// The connection is kept if every check has passed.
+    Asked(Result<Link, Trouble>),
+}
+
+impl Outcome {
+    fn trouble(&self) -> Option<&Trouble> {
+        match self {
+            Self::Unreachable(trouble) | Self::Asked(Err(trouble)) => Some(trouble),
+            Self::Asked(Ok(_)) => None,
+        }
     }
 }
 
@@ -117,19 +160,25 @@ struct With {
 
 /// Sends a StopReplica request that stops nothing, because it has an outdated epoch and names no partitions. Kafka
 /// checks the sender's authorization first (`KafkaApis.handleStopReplicaRequest`).
-async fn ask(
-    receiver: &Receiver,
-    With { security, metadata, ids, controllers }: &With,
-    own: NodeId,
-) -> Result<(), Trouble> {
+async fn reach(receiver: &Receiver, security: &ChannelSecurity, own: NodeId) -> Result<Link, Trouble> {
     let mut link = connect(receiver, security, own).await?;
     link.patience = ANSWERED_WITHIN;
     let request = StopReplicaRequest::default().with_controller_id(broker(own)).with_broker_epoch(0);
     let version = propagate::StopReplicaRequest::VERSION;
     allowed(link.ask(&request, version, own, ANSWER_BYTES_MAX).await?.error_code)?;
-    ids.agree(&mut link, own, receiver.id).await?;
+    Ok(link)
+}
+
+/// Checks a broker's topic ids and its settings.
+async fn ask(
+    link: &mut Link,
+    receiver: &Receiver,
+    With { metadata, ids, controllers, .. }: &With,
+    own: NodeId,
+) -> Result<(), Trouble> {
+    ids.agree(link, own, receiver.id).await?;
     let in_migration_mode = receiver.mode != ControllerMode::ZooKeeper;
-    let reasons = reasons_against(&settings_of(&mut link, own, receiver.id).await?, controllers, in_migration_mode);
+    let reasons = reasons_against(&settings_of(link, own, receiver.id).await?, controllers, in_migration_mode);
     if !reasons.is_empty() {
         // It has accepted the controller, and may be restarted with other settings at any moment.
         return Err(Trouble::Passing(reasons.join(", and ")));
@@ -138,7 +187,7 @@ async fn ask(
         return Ok(());
     }
     match metadata {
-        Some(metadata) => can_follow(&mut link, own, *metadata).await,
+        Some(metadata) => can_follow(link, own, *metadata).await,
         None => Ok(()),
     }
 }
@@ -192,6 +241,13 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_broker_that_cannot_be_asked_is_told_apart_from_one_that_fails_a_check() {
+        let nowhere = Receiver { endpoint: None, ..broker(DescribeConfigsResult::default()).await };
+        let results = TcpBrokerChannel::new(ChannelSecurity::default()).probe(&[nowhere], NodeId(3000)).await;
+        assert!(matches!(results[&NodeId(1)], ProbeResult::Unreachable(_)), "{results:?}");
+    }
+
+    #[tokio::test]
     async fn a_broker_that_would_be_harmed_is_refused_before_the_claim() {
         let with = |version: &str| {
             let version = DescribeConfigsResourceResult::default()
@@ -210,11 +266,12 @@ mod tests {
         ] {
             let channel =
                 TcpBrokerChannel::new(ChannelSecurity::default()).of_controllers(ControllerSettings::default());
-            channel.probe(&[broker(described).await], NodeId(3000)).await;
-            let troubles = channel.troubles().borrow().clone();
-            let told = troubles.get(&NodeId(1));
-            assert_eq!(told.is_some(), why.is_some(), "{troubles:?}");
-            assert!(why.is_none_or(|why| told.is_some_and(|told| told.contains(why))), "{troubles:?}");
+            let results = channel.probe(&[broker(described).await], NodeId(3000)).await;
+            match (&results[&NodeId(1)], why) {
+                (ProbeResult::Passed, None) => {}
+                (ProbeResult::Failed(reason), Some(why)) if reason.contains(why) => {}
+                other => panic!("{other:?}"),
+            }
         }
     }
 }

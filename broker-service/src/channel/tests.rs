@@ -4,9 +4,10 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use kafka_protocol::messages::leader_and_isr_response::{LeaderAndIsrPartitionError, LeaderAndIsrTopicError};
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{
     ApiKey, DescribeConfigsResponse, FetchRequest, FetchResponse, LeaderAndIsrRequest, LeaderAndIsrResponse,
-    RequestHeader, ResponseHeader, StopReplicaRequest, StopReplicaResponse, UpdateMetadataRequest,
+    MetadataResponse, RequestHeader, ResponseHeader, StopReplicaRequest, StopReplicaResponse, UpdateMetadataRequest,
     UpdateMetadataResponse,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _};
@@ -26,7 +27,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::convert::{from_kafka, text};
+use crate::convert::{from_kafka, text, to_kafka, topic_name};
 
 /// A request that is identified by its epoch.
 fn request(epoch: i64) -> BrokerRequest {
@@ -222,6 +223,10 @@ async fn a_probe_tells_who_does_not_take_what_it_will_be_sent_and_asks_nobody_to
             assert!(trouble.is_none_or(|part| troubles[&NodeId(1)].contains(part)), "{troubles:?}");
         }
         assert_eq!(asked.load(std::sync::atomic::Ordering::SeqCst), 1);
+        channel.expire_probes();
+        channel.probe(&[receiver(port)], NodeId(3000)).await;
+        let expected = if trouble.is_none() { 2 } else { 1 };
+        assert_eq!(asked.load(std::sync::atomic::Ordering::SeqCst), expected, "only a pass expires");
     }
     let channel = TcpBrokerChannel::new(ChannelSecurity::default());
     let mut secured = receiver(1);
@@ -302,6 +307,7 @@ impl Disks {
             ResponseHeader::default().with_correlation_id(header.correlation_id).encode(&mut body, 1).unwrap();
             match header.request_api_key {
                 1 => self.fetch(&FetchRequest::decode(&mut bytes, 13).unwrap()).encode(&mut body, 13).unwrap(),
+                3 => self.metadata().encode(&mut body, 12).unwrap(),
                 4 => self.lead(&LeaderAndIsrRequest::decode(&mut bytes, 7).unwrap()).encode(&mut body, 7).unwrap(),
                 5 => self.stop(&StopReplicaRequest::decode(&mut bytes, 4).unwrap()).encode(&mut body, 4).unwrap(),
                 6 => UpdateMetadataResponse::default().encode(&mut body, 8).unwrap(),
@@ -311,6 +317,13 @@ impl Disks {
             stream.write_all(&body).await.unwrap();
             self.answered.send_modify(|count| *count += 1);
         }
+    }
+
+    fn metadata(&self) -> MetadataResponse {
+        let topics = self.known.iter().map(|(id, name)| {
+            MetadataResponseTopic::default().with_name(Some(topic_name(name))).with_topic_id(to_kafka(id.0))
+        });
+        MetadataResponse::default().with_topics(topics.collect())
     }
 
     /// The ids are checked before the leader.
@@ -455,7 +468,8 @@ async fn a_probe_finds_topics_that_a_broker_keeps_under_other_ids() {
     let (same, other, short_lived, unknown) = (topic("same", 1), topic("other", 2), topic("short", 3), topic("new", 4));
     let cases = [
         (vec![vec![same.clone()]], None),
-        (vec![vec![same.clone(), other]], Some("other (")),
+        (vec![vec![same.clone(), other]], Some("other-0 (")),
+        (vec![vec![topic("other", 1)]], Some("than the brokers use for them: other (")),
         (vec![vec![same.clone(), short_lived], vec![same.clone()]], None),
         (vec![vec![same, unknown.clone()], vec![unknown]], Some("new (")),
     ];

@@ -15,14 +15,19 @@
 //! | UNKNOWN_TOPIC_ID | the controller in ZooKeeper mode has sent it another id than ZooKeeper has now, or has not sent
 //! the topic yet |
 //! | TOPIC_AUTHORIZATION_FAILED | the broker does not authorize the check |
+//! | KAFKA_STORAGE_ERROR | the replica is on a disk that has failed, so its id can't be compared |
 //! | anything else | the ids agree, or there is no replica to compare with |
+//!
+//! A Fetch has only ids, and the broker looks up their names itself. So it passes if the znodes of two topics have each
+//! other's ids. That shows in a Metadata response, which has both, for the topics that the controller may describe.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::{FetchRequest, FetchResponse, LeaderAndIsrResponse};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{FetchRequest, FetchResponse, LeaderAndIsrResponse, MetadataRequest, MetadataResponse};
 use metadata_core::brokers::{AssignedTopic, AssignedTopics};
 use metadata_core::id::{NodeId, PartitionId, TopicId};
 use migration::propagate::LeaderAndIsrRequest;
@@ -31,11 +36,14 @@ use tokio::sync::OnceCell;
 use super::connection::ANSWER_BYTES_MAX;
 use super::link::Link;
 use super::trouble::Trouble;
-use crate::convert::{broker, from_kafka, to_kafka};
+use crate::convert::{broker, from_kafka, to_kafka, topic_name};
 use crate::error::KafkaError;
 
 /// The first version with topic ids. Every broker from 3.1 on supports it.
 const FETCH_VERSION: i16 = 13;
+
+/// Has topic ids. Every broker from 3.1 on supports it.
+const METADATA_VERSION: i16 = 12;
 
 /// The response has about 70 bytes for each.
 const PARTITIONS_PER_REQUEST: usize = 5_000;
@@ -77,8 +85,51 @@ impl TopicIds {
             left.retain(|topic| topic.id.is_some_and(|id| others.at_controller.contains(&id)));
             others.at_controller = others_at(link, &left, own, with).await?.at_controller;
         }
-        others.named(topics).map_or(Ok(()), |reason| Err(Trouble::Passing(reason)))
+        others.named(topics, with).map_or(Ok(()), |reason| Err(Trouble::Passing(reason)))
     }
+
+    /// Checks that a broker knows each topic's name under the id that its znode has. Call [`Self::agree`] first, which
+    /// reads the znodes.
+    pub(super) async fn compare_names(&self, link: &mut Link, own: NodeId) -> Result<(), Trouble> {
+        let topics = self.topics.get().map(Vec::as_slice).unwrap_or_default();
+        let mut partitions = 0;
+        let chunks = topics.split_inclusive(|topic| {
+            partitions += topic.replicas.len();
+            let is_full = partitions >= PARTITIONS_PER_REQUEST;
+            partitions = if is_full { 0 } else { partitions };
+            is_full
+        });
+        let mut misnamed = Vec::new();
+        for chunk in chunks {
+            let named =
+                chunk.iter().map(|topic| MetadataRequestTopic::default().with_name(Some(topic_name(&topic.name))));
+            let request =
+                MetadataRequest::default().with_topics(Some(named.collect())).with_allow_auto_topic_creation(false);
+            misnamed.extend(known_under_other_ids(
+                chunk,
+                &link.ask(&request, METADATA_VERSION, own, ANSWER_BYTES_MAX).await?,
+            ));
+        }
+        if misnamed.is_empty() {
+            return Ok(());
+        }
+        Err(Trouble::Passing(format!(
+            "the znodes of these topics have other ids than the brokers use for them: {}. Write the id from \
+             partition.metadata in a topic's directory into its znode as \"topic_id\" before any other controller is \
+             elected: docs/one-restart.md has the commands",
+            list(misnamed.into_iter())
+        )))
+    }
+}
+
+/// The topics for which the response has another id than the znode, each with the znode's.
+fn known_under_other_ids<'a>(topics: &'a [AssignedTopic], answer: &MetadataResponse) -> Vec<(&'a str, TopicId)> {
+    let described = answer.topics.iter().filter(|topic| !topic.topic_id.is_nil());
+    let known: BTreeMap<&str, TopicId> = described
+        .filter_map(|topic| Some((topic.name.as_ref()?.as_str(), TopicId(from_kafka(topic.topic_id)))))
+        .collect();
+    let with_ids = topics.iter().filter_map(|topic| Some((&*topic.name, topic.id?)));
+    with_ids.filter(|(name, id)| known.get(name).is_some_and(|known| known != id)).collect()
 }
 
 /// Checks a broker's replicas of these topics.
@@ -115,10 +166,11 @@ fn questions(topics: &[AssignedTopic], own: NodeId, of: NodeId) -> Vec<FetchRequ
     requests.collect()
 }
 
-/// Topics whose ids differ.
+/// Replicas and topics whose ids differ, or can't be compared.
 #[derive(Debug, Default)]
 struct Others {
-    on_disks: BTreeSet<TopicId>,
+    on_disks: BTreeSet<(TopicId, PartitionId)>,
+    offline: BTreeSet<(TopicId, PartitionId)>,
     at_controller: BTreeSet<TopicId>,
 }
 
@@ -130,8 +182,10 @@ impl Others {
         for topic in &answer.responses {
             let id = TopicId(from_kafka(topic.topic_id));
             for partition in &topic.partitions {
+                let replica = (id, PartitionId(partition.partition_index));
                 match KafkaError::of_code(partition.error_code) {
-                    Some(KafkaError::InconsistentTopicId) => drop(self.on_disks.insert(id)),
+                    Some(KafkaError::InconsistentTopicId) => drop(self.on_disks.insert(replica)),
+                    Some(KafkaError::KafkaStorageError) => drop(self.offline.insert(replica)),
                     Some(KafkaError::UnknownTopicId) => drop(self.at_controller.insert(id)),
                     Some(KafkaError::TopicAuthorizationFailed) => {
                         let reason = "it does not let the controllers check its topic ids: name the controllers' user \
@@ -146,31 +200,56 @@ impl Others {
     }
 
     /// What differs and what to do, as half a sentence that follows "broker 1".
-    fn named(&self, topics: &[AssignedTopic]) -> Option<String> {
-        let list = |ids: &BTreeSet<TopicId>| {
-            list(topics.iter().filter_map(|topic| Some((&*topic.name, topic.id.filter(|id| ids.contains(id))?))))
+    fn named(&self, topics: &[AssignedTopic], broker: NodeId) -> Option<String> {
+        let with_ids = || topics.iter().filter_map(|topic| Some((topic, topic.id?)));
+        let replicas = || {
+            with_ids().flat_map(move |(topic, id)| {
+                let own = topic.replicas.iter().filter(move |(_, brokers)| brokers.contains(&broker));
+                own.map(move |(partition, _)| (&topic.name, (id, *partition)))
+            })
+        };
+        let directories = |among: &BTreeSet<(TopicId, PartitionId)>| {
+            let found = replicas().filter(|(_, replica)| among.contains(replica));
+            list(found.map(|(name, (id, partition))| (format!("{name}-{partition}"), id)))
         };
         if !self.on_disks.is_empty() {
+            let differing: BTreeSet<TopicId> = self.on_disks.iter().map(|(id, _)| *id).collect();
+            let agrees = |replica| !self.on_disks.contains(&replica) && !self.offline.contains(&replica);
+            let others_agree = replicas().any(|(_, replica)| differing.contains(&replica.0) && agrees(replica));
+            let advice = match others_agree {
+                true => "Other partitions of such a topic have the znode's id, so don't change its znode",
+                false => {
+                    "Only if partition.metadata has the same id in every replica of a topic, on all brokers, write \
+                     that id into its znode"
+                }
+            };
             return Some(format!(
-                "it keeps these topics under other ids than their znodes have: {}. Their messages would become \
-                 inaccessible. Write the id from partition.metadata in a topic's directory into its znode as \
-                 \"topic_id\", then delete /controller, so that the next controller reads it: docs/one-restart.md has \
-                 the commands",
-                list(&self.on_disks)
+                "it keeps these partitions under other topic ids than their znodes have: {}. Their messages would \
+                 become inaccessible. {advice}: docs/one-restart.md has the commands for a znode and for single \
+                 replicas",
+                directories(&self.on_disks)
             ));
         }
+        if !self.offline.is_empty() {
+            return Some(format!(
+                "a log directory has failed, so the topic ids of these partitions can't be compared: {}. Replace the \
+                 disk, and restart the broker",
+                directories(&self.offline)
+            ));
+        }
+        let unknown = with_ids().filter(|(_, id)| self.at_controller.contains(id));
         (!self.at_controller.is_empty()).then(|| {
             format!(
                 "it knows these topics under other ids than their znodes have, or does not know them yet: {}. If this \
-                 persists, delete /controller in ZooKeeper: the next controller reads the ids again",
-                list(&self.at_controller)
+                 persists, delete /controller in ZooKeeper before the takeover: the next controller reads the ids again",
+                list(unknown.map(|(topic, id)| (&topic.name, id)))
             )
         })
     }
 }
 
-/// Topics with their ids; only the first ones are named.
-pub(super) fn list<'a>(topics: impl Iterator<Item = (&'a str, TopicId)>) -> String {
+/// Topics or partitions with their topic ids; only the first ones are named.
+pub(super) fn list(topics: impl Iterator<Item = (impl fmt::Display, TopicId)>) -> String {
     let mut names: Vec<_> = topics.map(|(name, id)| format!("{name} ({id})")).collect();
     let more = names.len().saturating_sub(NAMED_MAX);
     names.truncate(NAMED_MAX);
@@ -205,6 +284,7 @@ fn name(code: i16) -> String {
 mod tests {
     use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
     use kafka_protocol::messages::leader_and_isr_response::{LeaderAndIsrPartitionError, LeaderAndIsrTopicError};
+    use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
     use metadata_core::id::{KRaftLeaderEpoch, ZkControllerEpoch};
     use metadata_core::uuid::Uuid;
     use migration::propagate::{ActingController, ControllerMode, RequestType, Stamp, TopicStates};
@@ -250,34 +330,56 @@ mod tests {
     #[test]
     fn topics_are_named_whose_ids_differ_and_what_to_do() {
         let topics: Vec<_> = (1..=5).map(|of| topic(of, 2)).collect();
-        let answer = |codes: &[(u64, i16)]| {
-            let topics = codes.iter().map(|(of, code)| {
-                let partitions = [0, *code].map(|code| PartitionData::default().with_error_code(code));
-                FetchableTopicResponse::default().with_topic_id(to_kafka(id(*of).0)).with_partitions(partitions.into())
+        // The codes for partitions 0 and 1 of each topic.
+        type Codes<'a> = &'a [(u64, [i16; 2])];
+        let answer = |codes: Codes<'_>| {
+            let topics = codes.iter().map(|(of, codes)| {
+                let partition = |(index, code): (i32, &i16)| {
+                    PartitionData::default().with_partition_index(index).with_error_code(*code)
+                };
+                let partitions = (0..).zip(codes).map(partition).collect();
+                FetchableTopicResponse::default().with_topic_id(to_kafka(id(*of).0)).with_partitions(partitions)
             });
             FetchResponse::default().with_responses(topics.collect())
         };
         let (other, unknown, not_leader, offline) = (103, 100, 6, 56);
-        type Parts<'a> = &'a [&'a str];
-        let cases: [(&[(u64, i16)], Parts<'_>); 5] = [
-            (&[(1, 0), (2, not_leader), (3, offline)], &[]),
-            (&[(2, other)], &["topic-2 (AAAAAAAAAAEAAAAAAAAAAg)", "partition.metadata", "delete /controller"]),
-            (&[(2, unknown)], &["topic-2 (", "or does not know them yet", "delete /controller"]),
-            (&[(1, unknown), (2, other)], &["under other ids than their znodes have: topic-2 ("]),
-            (&[(1, other), (2, other), (3, other), (4, other), (5, other)], &["topic-3 (", " and 2 more"]),
+        let cases: [(Codes<'_>, &[&str]); 7] = [
+            (&[(1, [0, 0]), (2, [0, not_leader])], &[]),
+            (
+                &[(2, [other, other])],
+                &["topic-2-0 (AAAAAAAAAAEAAAAAAAAAAg), topic-2-1 (", "Only if partition.metadata"],
+            ),
+            (&[(2, [0, other])], &["have: topic-2-1 (AAAAAAAAAAEAAAAAAAAAAg). ", "don't change its znode"]),
+            (&[(3, [0, offline])], &["a log directory has failed", "compared: topic-3-1 ("]),
+            (&[(2, [0, unknown])], &["topic-2 (", "or does not know them yet", "delete /controller"]),
+            (&[(1, [0, unknown]), (2, [0, other])], &["than their znodes have: topic-2-1 ("]),
+            (&[(1, [other; 2]), (2, [other; 2]), (3, [other, 0])], &["topic-2-0 (", " and 2 more"]),
         ];
         for (codes, parts) in cases {
             let mut others = Others::default();
             others.take(&answer(codes)).unwrap();
-            let named = others.named(&topics);
+            let named = others.named(&topics, NodeId(1));
             assert_eq!(named.is_some(), !parts.is_empty(), "{codes:?}: {named:?}");
             let named = named.unwrap_or_default();
             assert!(parts.iter().all(|part| named.contains(part)), "{codes:?}: {named}");
         }
-        let refused = Others::default().take(&answer(&[(1, 29)])).unwrap_err();
+        let refused = Others::default().take(&answer(&[(1, [0, 29])])).unwrap_err();
         assert!(matches!(&refused, Trouble::Refused(reason) if reason.contains("ClusterAction")), "{refused:?}");
         let failed = Others::default().take(&FetchResponse::default().with_error_code(42)).unwrap_err();
         assert!(matches!(failed, Trouble::Passing(_)));
+    }
+
+    #[test]
+    fn topics_whose_znodes_have_each_others_ids_are_found() {
+        let described = |of: u64, id: TopicId| {
+            let name = topic_name(&format!("topic-{of}"));
+            MetadataResponseTopic::default().with_name(Some(name)).with_topic_id(to_kafka(id.0))
+        };
+        let undescribed = described(4, TopicId(Uuid::from_u64_pair(0, 0))).with_error_code(29);
+        let answer = vec![described(1, id(2)), described(2, id(1)), described(3, id(3)), undescribed];
+        let topics: Vec<_> = (1..=4).map(|of| topic(of, 1)).collect();
+        let found = known_under_other_ids(&topics, &MetadataResponse::default().with_topics(answer));
+        assert_eq!(found, [("topic-1", id(1)), ("topic-2", id(2))]);
     }
 
     #[test]

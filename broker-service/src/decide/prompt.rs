@@ -1,198 +1,218 @@
-//! How to make a broker in ZooKeeper mode send its controller a request to change an ISR.
+//! How to make a broker in ZooKeeper mode send its controller a request to change an ISR, without harm to clients.
 //!
 //! A broker remembers the address of the controller that it last asked, and looks for another one only if that address
 //! does not respond, or responds that it is not the controller. A broker that used to be the controller, but now runs
 //! in KRaft mode, does neither: the leader would keep asking it, and its ISRs would never grow again
-//! (`NodeToControllerRequestThread.handleResponse`).
+//! (`NodeToControllerRequestThread.handleResponse`). So no broker may be restarted before all others have asked.
+//!
+//! A leader asks only if a follower that keeps up is missing from an ISR, or one in an ISR lags
+//! (`Partition.maybeExpandIsr`, `maybeShrinkIsr`).
+//!
+//! | the broker | its prompt |
+//! | --- | --- |
+//! | leads a partition that is fully in sync, and has more replicas than its `min.insync.replicas` | one follower leaves that ISR |
+//! | leads none, or its `min.insync.replicas` is unknown | it leads a partition of a new, empty topic, whose follower is not in the ISR yet |
+//!
+//! No leader moves. The topic is only the second choice, because clients and monitoring can see it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use metadata_core::id::NodeId;
+use metadata_core::id::{LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId};
 use metadata_core::image::{ConfigResource, MetadataImage, PartitionRegistration, TopicPartition};
-use metadata_core::record::MetadataRecord;
+use metadata_core::record::{MetadataRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
 
+use super::Decided;
 use super::elections::ClusterFitness;
-use super::partition::PartitionChange;
+use super::partition::{PartitionChange, new_directories};
 
-const MIN_ISR: &str = "min.insync.replicas";
+/// How many replicas must be in sync for a write with `acks=all`: a config of topics and of brokers.
+pub const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
-/// The changes that make brokers ask for an ISR.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct Prompts {
-    /// One change for each broker: it removes replicas from an ISR that the broker leads, and the broker at once asks
-    /// to have them back. A broker that leads no shared partition first becomes the leader of one.
-    pub records: BTreeMap<NodeId, MetadataRecord>,
-    /// Brokers without an ISR to ask for: no live broker has another replica of any of their partitions.
-    pub share_nothing: BTreeSet<NodeId>,
-}
+/// The names of the topics that prompts create begin with this. The rest comes from the topic's id, so that a directory
+/// that an earlier attempt left on a broker is never taken for a replica.
+pub const PROOF_TOPIC_PREFIX: &str = "__zk2kraft_proof_";
 
-/// Decides how to make each of these brokers ask. A broker in neither part of the result has to wait: its partitions
-/// are being reassigned, are used for another broker now, or have no other in-sync replica at the moment.
-pub fn prompts(fitness: &ClusterFitness<'_>, brokers: &BTreeSet<NodeId>) -> Prompts {
-    let image = fitness.image;
-    let mut best: BTreeMap<NodeId, Prompt<'_>> = BTreeMap::new();
-    let mut share_nothing = brokers.clone();
-    let is_alive = |id: &NodeId| image.cluster().broker(*id).is_some_and(|broker| !broker.fenced);
-    // The search ends for a broker as soon as a partition is found that does no harm as far as the log shows. It begins
-    // where most replicas are, because the brokers' files may ask for more in-sync replicas than the log does.
-    let mut searching = brokers.clone();
-    let topics = image.topics();
+/// Decides how to make brokers ask, by the table above. The answer has the brokers that are prompted; the others have
+/// to wait for a follower.
+///
+/// `brokers` have the `min.insync.replicas` that each reports for itself, if it does. Only `followers` are left out of
+/// an ISR: they must be brokers that fetch as soon as they are told to. `topic_id` must be unused.
+pub fn prompts(
+    fitness: &ClusterFitness<'_>,
+    brokers: &BTreeMap<NodeId, Option<usize>>,
+    followers: &BTreeSet<NodeId>,
+    topic_id: TopicId,
+) -> Decided<BTreeSet<NodeId>> {
+    let topics = fitness.image.topics();
+    let mut decided = Decided::answer(BTreeSet::new());
+    let mut searching: BTreeMap<NodeId, usize> = brokers.iter().filter_map(|(id, min)| Some((*id, (*min)?))).collect();
+    // Partitions with many replicas are the most likely to keep one to spare.
     let partitions = topics.tally().topics_most_replicated_first().flat_map(|topic_id| {
         topics.partitions(topic_id).map(move |(partition, now)| (TopicPartition { topic_id, partition }, now))
     });
     for (place, now) in partitions {
-        if searching.is_empty() && share_nothing.is_empty() {
+        if searching.is_empty() {
             break;
         }
-        if !share_nothing.is_empty() && now.replicas.iter().filter(|id| is_alive(id)).count() > 1 {
-            share_nothing.retain(|id| !now.replicas.contains(id));
-        }
-        if now.leader.is_none() || now.isr.len() < 2 {
+        let Some((&leader, &of_broker)) = now.leader.and_then(|leader| searching.get_key_value(&leader)) else {
             continue;
-        }
-        let in_sync: Vec<NodeId> = now.isr.iter().copied().filter(|id| searching.contains(id)).collect();
-        if now.is_being_reassigned() || in_sync.is_empty() {
-            continue;
-        }
-        let needed = needed(image, place);
-        for id in in_sync {
-            let Some(prompt) = Prompt::of(id, place, now, needed) else { continue };
-            if prompt.is_harmless() {
-                searching.remove(&id);
-            }
-            if best.get(&id).is_none_or(|best| best.hurts_more_than(&prompt)) {
-                best.insert(id, prompt);
-            }
-        }
-    }
-    let mut taken = BTreeSet::new();
-    let free = best.into_iter().filter(|(_, prompt)| taken.insert(prompt.place));
-    let records = free.filter_map(|(id, prompt)| Some((id, prompt.record(fitness)?))).collect();
-    Prompts { records, share_nothing }
-}
-
-struct Prompt<'a> {
-    place: TopicPartition,
-    now: &'a PartitionRegistration,
-    /// The ISR for the moment.
-    isr: Vec<NodeId>,
-    leads: bool,
-    /// How many of them writers don't need, as far as the log shows.
-    spare: i64,
-}
-
-impl<'a> Prompt<'a> {
-    fn of(id: NodeId, place: TopicPartition, now: &'a PartitionRegistration, needed: i64) -> Option<Self> {
-        let leads = now.leader == Some(id);
-        let isr: Vec<NodeId> = if leads {
-            let out = now.isr.iter().rev().copied().find(|other| *other != id)?;
-            now.isr.iter().copied().filter(|other| *other != out).collect()
-        } else {
-            // The first in-sync replica becomes leader, which must be this broker.
-            let behind = now.replicas.iter().skip_while(|replica| **replica != id);
-            behind.copied().filter(|other| now.isr.contains(other) && now.leader != Some(*other)).collect()
         };
-        let spare = i64::try_from(isr.len()).unwrap_or(i64::MAX) - needed;
-        Some(Self { place, now, isr, leads, spare })
+        let has_spare = min_in_sync(fitness.image, place.topic_id, of_broker).is_some_and(|min| now.isr.len() > min);
+        if has_spare && let Some(record) = shrink_isr(fitness, place, now, followers) {
+            searching.remove(&leader);
+            decided.answer.insert(leader);
+            decided.records.push(record);
+        }
     }
-
-    /// Whether it moves no leader, and leaves writers a replica to spare. That one is needed if the brokers' files, which
-    /// the log does not have, ask for two in-sync replicas.
-    fn is_harmless(&self) -> bool {
-        self.leads && self.spare > 0
-    }
-
-    /// Whether it would block writers, or move a leader, where the other would not.
-    fn hurts_more_than(&self, other: &Self) -> bool {
-        (self.leads, self.spare) < (other.leads, other.spare)
-    }
-
-    fn record(self, fitness: &ClusterFitness<'_>) -> Option<MetadataRecord> {
-        let may = fitness.of_partition(self.now);
-        let mut change = PartitionChange::of(self.place, self.now, &may);
-        change.isr = self.isr;
-        change.raise_epoch_for_old_brokers = true;
-        change.build().map(MetadataRecord::from)
-    }
+    let rest = brokers.keys().filter(|id| !decided.answer.contains(id));
+    // The next broker follows, so that the replicas are spread over all of them.
+    let follower_of = |id: NodeId| followers.range(id..).chain(followers).copied().find(|other| *other != id);
+    let pairs: Vec<_> = rest.filter_map(|id| Some((*id, follower_of(*id)?))).collect();
+    decided.answer.extend(pairs.iter().map(|(leader, _)| *leader));
+    decided.records.extend(create_proof_topic(fitness.image, topic_id, &pairs));
+    decided
 }
 
-/// How many in-sync replicas writers need, as far as the log shows.
-fn needed(image: &MetadataImage, place: TopicPartition) -> i64 {
-    let topic = image.topics().name(place.topic_id).map(|name| ConfigResource::topic(name.as_ref()));
-    let said = |resource: ConfigResource| image.config(&resource)?.get(MIN_ISR)?.parse::<i64>().ok();
-    topic.and_then(said).or_else(|| said(ConfigResource::broker(None))).unwrap_or(1)
+/// The `min.insync.replicas` of a topic at a leader that reports `of_broker`; `None` if a config can't be read. The
+/// default for all brokers counts too, because the leader may not have applied it yet.
+fn min_in_sync(image: &MetadataImage, topic_id: TopicId, of_broker: usize) -> Option<usize> {
+    let configured =
+        |resource| image.config(&resource)?.get(MIN_INSYNC_REPLICAS).map(|value| value.trim().parse().ok());
+    let of_topic = configured(ConfigResource::topic(image.topics().name(topic_id)?.as_ref()));
+    of_topic
+        .unwrap_or_else(|| configured(ConfigResource::broker(None)).unwrap_or(Some(1)).map(|min| of_broker.max(min)))
+}
+
+/// Takes one follower out of an ISR. An ISR that already lacks a replica is left alone, so that the prompts of several
+/// leaders of the quorum don't add up.
+fn shrink_isr(
+    fitness: &ClusterFitness<'_>,
+    place: TopicPartition,
+    now: &PartitionRegistration,
+    followers: &BTreeSet<NodeId>,
+) -> Option<MetadataRecord> {
+    if now.is_being_reassigned() || now.isr.len() < now.replicas.len() {
+        return None;
+    }
+    let out = now.isr.iter().rev().find(|id| now.leader != Some(**id) && followers.contains(id))?;
+    let may = fitness.of_partition(now);
+    let mut change = PartitionChange::of(place, now, &may);
+    change.isr.retain(|id| id != out);
+    change.raise_epoch_for_old_brokers = true;
+    change.build().filter(|change| now.leader == Some(change.leader)).map(MetadataRecord::from)
+}
+
+/// A topic with one partition for each pair of leader and follower; nothing without a pair.
+fn create_proof_topic(image: &MetadataImage, topic_id: TopicId, pairs: &[(NodeId, NodeId)]) -> Vec<MetadataRecord> {
+    let name = format!("{PROOF_TOPIC_PREFIX}{:016x}", topic_id.0.as_u64_pair().1);
+    let topic = (!pairs.is_empty()).then(|| TopicRecord { name, topic_id, ..TopicRecord::default() }.into());
+    let partitions = (0..).zip(pairs).map(|(number, &(leader, follower))| {
+        let replicas = vec![leader, follower];
+        MetadataRecord::from(PartitionRecord {
+            partition_id: PartitionId(number),
+            topic_id,
+            isr: vec![leader],
+            leader,
+            leader_epoch: LeaderEpoch(0),
+            partition_epoch: PartitionEpoch(0),
+            directories: new_directories(image, &replicas),
+            replicas,
+            ..PartitionRecord::default()
+        })
+    });
+    topic.into_iter().chain(partitions).collect()
+}
+
+/// The topics that prompts have created, under this leader or an earlier one.
+pub fn proof_topics(image: &MetadataImage) -> impl Iterator<Item = TopicId> {
+    let from_prefix = image.topics().iter_by_name().skip_while(|(name, _)| name.as_ref() < PROOF_TOPIC_PREFIX);
+    from_prefix.take_while(|(name, _)| name.starts_with(PROOF_TOPIC_PREFIX)).map(|(_, id)| id)
+}
+
+/// Deletes the topics of prompts, except those in which one of the `awaited` brokers has yet to ask for its follower.
+pub fn delete_proof_topics(image: &MetadataImage, awaited: &BTreeSet<NodeId>) -> Decided<()> {
+    let is_awaited = |now: &PartitionRegistration| {
+        now.isr.len() < now.replicas.len() && now.leader.is_some_and(|leader| awaited.contains(&leader))
+    };
+    let done = proof_topics(image).filter(|id| !image.topics().partitions(*id).any(|(_, now)| is_awaited(now)));
+    let records = done.map(|topic_id| RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() }.into());
+    Decided { records: records.collect(), answer: () }
 }
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::id::TopicId;
-    use metadata_core::record::{PartitionRecord, TopicRecord, ZkMigrationState};
+    use metadata_core::image::ConfigResourceType;
+    use metadata_core::record::{ConfigRecord, ZkMigrationState};
     use metadata_core::uuid::Uuid;
 
     use super::*;
-    use crate::decide::testkit::{broker, found, ids, image, partition};
+    use crate::decide::testkit::{broker, found, ids, image, partition, then};
 
-    #[test]
-    fn each_broker_that_shares_a_partition_is_prompted_where_it_hurts_least() {
-        let brokers = (1..=8).map(|id| broker(id).into());
-        let partitions = [
-            partition(0, &[1, 2], &[1, 2], 1),
-            partition(1, &[1, 2, 3], &[3, 2, 1], 1),
-            partition(2, &[2, 3], &[2], 2),
-            partition(3, &[3, 1, 2], &[3, 1, 2], 3),
-            partition(4, &[4], &[4], 4),
-            partition(5, &[1, 5, 6], &[1, 5, 6], 1),
-            partition(6, &[7, 8], &[7], 7),
-        ];
-        let image = image(ZkMigrationState::Migration, brokers.chain(partitions.map(Into::into)));
-        let fitness = ClusterFitness { image: &image, in_zookeeper: None };
-        /// The broker, its partition, the new leader, and the new ISR.
-        type Prompted = (i32, i32, i32, Vec<NodeId>);
-        let prompted = |wanted: &[i32]| -> Vec<Prompted> {
-            let wanted = ids(wanted).into_iter().collect();
-            let told = prompts(&fitness, &wanted).records.into_iter().map(|(id, record)| {
-                let MetadataRecord::PartitionChange(change) = record else { panic!("{record:?}") };
-                let now = found(&image, change.partition_id.0);
-                let then = now.merge(&change).unwrap();
-                assert_eq!(then.leader_epoch.0, now.leader_epoch.0 + 1, "it reacts to nothing else");
-                assert!(then.isr.len() < now.isr.len() && then.isr.contains(&id));
-                (id.0, change.partition_id.0, then.leader.unwrap().0, then.isr.to_vec())
-            });
-            told.collect()
-        };
-        let rows: [(&str, &[i32], Vec<Prompted>); 5] = [
-            ("where most are in sync", &[1], vec![(1, 1, 1, ids(&[3, 1]))]),
-            ("one that leads alone leads another for a while", &[2], vec![(2, 1, 2, ids(&[2, 3]))]),
-            ("one that shares nothing has nothing to ask for", &[4], vec![]),
-            ("one that leads nothing comes to lead", &[6], vec![(6, 5, 6, ids(&[6]))]),
-            ("one change for a partition at a time", &[5, 6], vec![(5, 5, 5, ids(&[5, 6]))]),
-        ];
-        for (what, wanted, expected) in rows {
-            assert_eq!(prompted(wanted), expected, "{what}");
-        }
-        assert_eq!(prompted(&[1, 3, 4]).len(), 2, "both of those that lead something shared, at once");
-        let alone_for_now = prompts(&fitness, &ids(&[7]).into_iter().collect());
-        assert_eq!(alone_for_now, Prompts::default(), "it will have an ISR to ask for");
-        assert_eq!(
-            prompts(&fitness, &ids(&[1, 4]).into_iter().collect()).share_nothing,
-            ids(&[4]).into_iter().collect()
-        );
+    const PROOF: TopicId = TopicId(Uuid::from_u64_pair(3, 4));
+
+    fn min_isr(kind: ConfigResourceType, name: &str, value: &str) -> MetadataRecord {
+        let (resource_name, value) = (name.to_owned(), Some(value.to_owned()));
+        let name = MIN_INSYNC_REPLICAS.to_owned();
+        ConfigRecord { resource_type: kind.code(), resource_name, name, value, ..Default::default() }.into()
     }
 
-    /// With `min.insync.replicas=3` in the brokers' files, writers to the partition with three replicas would pause.
+    fn cluster(records: impl IntoIterator<Item = MetadataRecord>) -> MetadataImage {
+        image(ZkMigrationState::Migration, (1..=3).map(|id| broker(id).into()).chain(records))
+    }
+
+    /// The image after a prompt of broker 1.
+    fn prompted(before: &MetadataImage, of_broker: Option<usize>, followers: &[i32]) -> MetadataImage {
+        let fitness = ClusterFitness { image: before, in_zookeeper: None };
+        let decided = prompts(&fitness, &[(NodeId(1), of_broker)].into(), &ids(followers).into_iter().collect(), PROOF);
+        assert_eq!(decided.answer.is_empty(), decided.records.is_empty());
+        then(before, &decided.records)
+    }
+
     #[test]
-    fn a_topic_with_five_replicas_is_taken_before_one_with_three_whichever_has_the_lower_id() {
-        for topic_id in [6, 8].map(|most| TopicId(Uuid::from_u64_pair(most, 1))) {
-            let five = [1, 2, 3, 4, 5];
-            let topics: [MetadataRecord; 3] = [
-                partition(0, &[1, 2, 3], &[1, 2, 3], 1).into(),
-                TopicRecord { name: "wide".into(), topic_id, ..TopicRecord::default() }.into(),
-                PartitionRecord { topic_id, ..partition(0, &five, &five, 1) }.into(),
-            ];
-            let image = image(ZkMigrationState::Migration, five.map(|id| broker(id).into()).into_iter().chain(topics));
-            let found = prompts(&ClusterFitness { image: &image, in_zookeeper: None }, &[NodeId(1)].into());
-            let MetadataRecord::PartitionChange(change) = &found.records[&NodeId(1)] else { panic!("{found:?}") };
-            assert_eq!(change.topic_id, topic_id);
+    fn a_prompt_moves_no_leader_and_takes_no_isr_below_its_minimum() {
+        let of_topic = |value| Some(min_isr(ConfigResourceType::Topic, "orders", value));
+        let of_all = |value| Some(min_isr(ConfigResourceType::Broker, "", value));
+        let full = || partition(0, &[1, 2, 3], &[1, 2, 3], 1);
+        let all = &[1, 2, 3][..];
+        // The partition, a config, the broker's own minimum, the followers, the ISR afterwards, and whether a topic is
+        // made.
+        type Row<'a> = (&'a str, PartitionRecord, Option<MetadataRecord>, Option<usize>, &'a [i32], &'a [i32], bool);
+        let rows: [Row<'_>; 12] = [
+            ("one to spare", full(), None, Some(2), all, &[1, 2], false),
+            ("the broker needs all", full(), None, Some(3), all, all, true),
+            ("the topic needs all", full(), of_topic("3"), Some(1), all, all, true),
+            ("the topic needs fewer than the broker", full(), of_topic("2"), Some(3), all, &[1, 2], false),
+            ("all brokers need all", full(), of_all("3"), Some(1), all, all, true),
+            ("a config can't be read", full(), of_topic("many"), Some(1), all, all, true),
+            ("the broker's minimum is unknown", full(), None, None, all, all, true),
+            ("two replicas, and two are needed", partition(0, &[1, 2], &[1, 2], 1), None, Some(2), all, &[1, 2], true),
+            ("an earlier prompt was not undone", partition(0, all, &[1, 2], 1), None, Some(1), all, &[1, 2], true),
+            ("it leads nothing", partition(0, all, all, 2), None, Some(1), all, all, true),
+            ("broker 3 might not come back", full(), None, Some(2), &[1, 2], &[1, 3], false),
+            ("no follower yet", full(), None, Some(2), &[1], all, false),
+        ];
+        for (what, partition, config, of_broker, followers, isr, has_topic) in rows {
+            let before = cluster(config.into_iter().chain([partition.into()]));
+            let after = prompted(&before, of_broker, followers);
+            let (was, is) = (found(&before, 0), found(&after, 0));
+            assert_eq!((is.leader, is.isr.to_vec()), (was.leader, ids(isr)), "{what}");
+            assert_eq!(is.leader_epoch > was.leader_epoch, is.isr != was.isr, "{what}: it reacts to nothing else");
+            assert_eq!(proof_topics(&after).next(), has_topic.then_some(PROOF), "{what}");
         }
+    }
+
+    #[test]
+    fn the_topic_of_a_prompt_stays_only_while_its_leader_is_awaited() {
+        let after = prompted(&cluster([]), Some(1), &[1, 2, 3]);
+        let made = after.topics().partition(PROOF, PartitionId(0)).unwrap();
+        assert_eq!(
+            (made.leader, made.isr.to_vec(), made.replicas.to_vec()),
+            (Some(NodeId(1)), ids(&[1]), ids(&[1, 2]))
+        );
+        let left = |awaited: &[i32]| {
+            let deleted = delete_proof_topics(&after, &ids(awaited).into_iter().collect());
+            then(&after, &deleted.records).topics().len()
+        };
+        assert_eq!([left(&[1]), left(&[2]), left(&[])], [2, 1, 1], "and `orders` stays in any case");
     }
 }

@@ -3,8 +3,11 @@
 //! They remember the address of the last controller that they asked, separately for ISRs and for producer ids, and it
 //! can be long outdated. As long as the broker at that address runs in ZooKeeper mode, it redirects them. Once it runs
 //! in KRaft mode it does not, and they would keep asking it: ISRs would not grow, and new producers would get no ids.
-//! So each of them is made to ask while all brokers still run in ZooKeeper mode. ISRs come first for all of them,
-//! because those are the requests that a restart of the old controller's broker would prevent.
+//! So each of them is made to ask while all brokers still run in ZooKeeper mode.
+//!
+//! Producer ids come first, because that request changes no partition. Only a broker that has shown by it that it
+//! reaches this controller is prompted for an ISR ([`crate::decide::prompt`]), and each run of it only once. Brokers
+//! that the operator has left out are not asked anything.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,30 +17,27 @@ use broker_registry::watched_czxid;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest};
-use metadata_core::id::{BrokerEpoch, NodeId};
+use metadata_core::id::{BrokerEpoch, NodeId, TopicId};
 use metadata_core::image::{Endpoint, MetadataImage};
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use migration::gate::WriteClass;
 use tokio::time::Instant;
 
-use super::AmongBrokers;
+use super::admin::fresh_id;
+use super::{AmongBrokers, LeftOutBrokers};
 use crate::channel::{BrokerConnection, Deliveries};
 use crate::convert::node;
-use crate::decide::Decided;
 use crate::decide::elections::ClusterFitness;
-use crate::decide::prompt::{Prompts, prompts};
+use crate::decide::prompt::{MIN_INSYNC_REPLICAS, delete_proof_topics, prompts};
 use crate::proof::Acts;
 use crate::write::MetadataWriter;
 
 /// How often to check which brokers have not asked yet.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// The number of checks after which a broker that has not asked is prompted again.
-const ASKS_WITHIN: u32 = 15;
-
-/// The most times that one broker is prompted. If it still does not ask, this is reported; restarting the broker helps.
-const PROMPTED_MAX: u32 = 3;
+/// The longest wait at the gate, which is closed while ZooKeeper is far behind. The next check tries again.
+const WRITTEN_WITHIN: Duration = Duration::from_secs(5);
 
 /// A broker asks for a block of 1,000 producer ids once it has handed out 900 of the last one, and may have prefetched
 /// another block (`RPCProducerIdManager`).
@@ -62,14 +62,15 @@ const METADATA_VERSION: i16 = 12;
 struct Heard {
     epoch: BrokerEpoch,
     acts: Acts,
-    /// The number of checks since it was last prompted, and how often it was prompted.
-    prompted: (u32, u32),
+    /// The `min.insync.replicas` that it reports for itself, if it does.
+    min_in_sync: Option<usize>,
+    is_prompted: bool,
 }
 
 impl Heard {
     /// What this run has proved: nothing, if it is another run than before.
     fn of(all: &mut BTreeMap<NodeId, Self>, id: NodeId, epoch: BrokerEpoch) -> &mut Self {
-        let nothing = Self { epoch, acts: Acts::default(), prompted: (0, 0) };
+        let nothing = Self { epoch, acts: Acts::default(), min_in_sync: None, is_prompted: false };
         let heard = all.entry(id).or_insert(nothing);
         if heard.epoch != epoch {
             *heard = nothing;
@@ -110,28 +111,18 @@ impl Acquaintances {
     }
 
     /// Notes something about this run of a broker.
-    fn note(&self, id: NodeId, epoch: BrokerEpoch, change: impl FnOnce(&mut Acts)) {
-        change(&mut Heard::of(&mut self.all(), id, epoch).acts);
+    fn note(&self, id: NodeId, epoch: BrokerEpoch, change: impl FnOnce(&mut Heard)) {
+        change(Heard::of(&mut self.all(), id, epoch));
     }
 
-    /// The brokers that should be prompted for an ISR change now. They are not returned again for a while.
-    fn to_prompt(&self, brokers: &[(NodeId, BrokerEpoch, Endpoint)]) -> BTreeSet<NodeId> {
-        let mut all = self.all();
-        let due = brokers.iter().filter(|(id, epoch, _)| {
-            let heard = Heard::of(&mut all, *id, *epoch);
-            let (looks, times) = heard.prompted;
-            let due = !heard.acts.isr && times < PROMPTED_MAX && (times == 0 || looks >= ASKS_WITHIN);
-            heard.prompted = if due { (0, times + 1) } else { (looks.saturating_add(1), times) };
-            due
-        });
-        due.map(|(id, ..)| *id).collect()
-    }
-
-    /// They were not prompted after all: the next check does it.
-    fn not_prompted(&self, brokers: &BTreeSet<NodeId>) {
-        for (_, heard) in self.all().iter_mut().filter(|(id, _)| brokers.contains(id)) {
-            heard.prompted = (ASKS_WITHIN, heard.prompted.1.saturating_sub(1));
-        }
+    /// Those of `brokers` that are due to be prompted for an ISR change, each with its `min.insync.replicas`.
+    fn to_prompt(&self, brokers: &[(NodeId, BrokerEpoch, Endpoint)]) -> BTreeMap<NodeId, Option<usize>> {
+        let all = self.all();
+        let runs =
+            brokers.iter().filter_map(|(id, epoch, _)| Some((*id, all.get(id).filter(|it| it.epoch == *epoch)?)));
+        let due =
+            runs.filter(|(_, it)| it.acts.names.is_some() && it.acts.producer_ids && !it.acts.isr && !it.is_prompted);
+        due.map(|(id, it)| (id, it.min_in_sync)).collect()
     }
 }
 
@@ -143,6 +134,7 @@ pub(super) struct Acquainting<'a> {
     pub(super) among: &'a AmongBrokers,
     pub(super) deliveries: &'a Deliveries,
     pub(super) heard: &'a Acquaintances,
+    pub(super) left_out: &'a LeftOutBrokers,
 }
 
 /// The brokers in ZooKeeper mode without migration settings that get requests from this controller, and their
@@ -192,7 +184,8 @@ impl Acquainting<'_> {
                 (brokers, others) = self.told();
             }
             has_waited |= !brokers.is_empty();
-            self.prompt(self.heard.to_prompt(&brokers)).await;
+            self.prompt(&brokers).await;
+            self.clean_up().await;
             for (id, epoch, at) in brokers {
                 let acts = self.heard.acts(id, epoch);
                 if (acts.names != Some(self.own) || !acts.producer_ids) && spoken_with.insert(id) {
@@ -207,46 +200,68 @@ impl Acquainting<'_> {
         }
     }
 
-    /// The brokers that have the full state, and the number of the others.
+    /// The brokers that have to prove that they work with this controller.
+    fn on_trial(&self) -> Vec<(NodeId, BrokerEpoch, Endpoint)> {
+        let left_out = (self.left_out)();
+        let mut brokers = without_settings(&self.log.image(), &self.among.inter_broker_listener);
+        brokers.retain(|(id, ..)| !left_out.contains(id));
+        brokers
+    }
+
+    /// Those of them that have the full state, and the number of the others.
     fn told(&self) -> (Vec<(NodeId, BrokerEpoch, Endpoint)>, usize) {
         let deliveries = self.deliveries.now();
-        let brokers = without_settings(&self.log.image(), &self.among.inter_broker_listener);
         let is_told = |id: &NodeId| deliveries.get(id).is_some_and(|delivery| delivery.answered_everything);
-        let (told, others): (Vec<_>, Vec<_>) = brokers.into_iter().partition(|(id, ..)| is_told(id));
+        let (told, others): (Vec<_>, Vec<_>) = self.on_trial().into_iter().partition(|(id, ..)| is_told(id));
         (told, others.len())
     }
 
-    async fn prompt(&self, brokers: BTreeSet<NodeId>) {
-        if brokers.is_empty() {
+    /// Prompts those of `brokers` for an ISR change that are due.
+    async fn prompt(&self, brokers: &[(NodeId, BrokerEpoch, Endpoint)]) {
+        let (image, left_out, deliveries) = (self.log.image(), (self.left_out)(), self.deliveries.now());
+        let alive = || {
+            let brokers = image.cluster().brokers();
+            brokers.filter(|(id, it)| !it.fenced && !it.in_controlled_shutdown && !left_out.contains(id))
+        };
+        let is_alone = alive().count() == 1;
+        brokers.iter().for_each(|(id, epoch, _)| self.heard.note(*id, *epoch, |it| it.acts.is_alone = is_alone));
+        let due = self.heard.to_prompt(brokers);
+        if due.is_empty() || is_alone {
             return;
         }
+        let keeps_up = |id| deliveries.get(&id).is_some_and(|it| it.answered_everything && it.trouble.is_none());
+        let followers =
+            alive().filter(|(id, it)| !it.is_migrating_zk_broker || keeps_up(*id)).map(|(id, _)| id).collect();
+        let Ok(topic_id) = fresh_id().map(TopicId) else { return };
         let decide = |image: &MetadataImage| {
-            let Prompts { records, share_nothing } = prompts(&ClusterFitness { image, in_zookeeper: None }, &brokers);
-            let later = brokers.iter().copied().filter(|id| !records.contains_key(id) && !share_nothing.contains(id));
-            let answer = (share_nothing.clone(), later.collect());
-            Ok(Decided { records: records.into_values().collect(), answer })
+            Ok(prompts(&ClusterFitness { image, in_zookeeper: None }, &due, &followers, topic_id))
         };
-        let (share_nothing, later) = match self.writer.write(WriteClass::LeaderAndIsr, decide).await {
-            Ok(answer) => answer,
-            Err(error) => {
-                tracing::debug!(%error, "brokers were not prompted");
-                (BTreeSet::new(), brokers.clone())
+        // If the outcome is unknown, a second prompt may follow. It leaves alone the ISR that the first one has shrunk.
+        match self.writer.write_within(WriteClass::Administrative, WRITTEN_WITHIN, decide).await {
+            Ok(prompted) => {
+                for (id, epoch, _) in brokers.iter().filter(|(id, ..)| prompted.contains(id)) {
+                    self.heard.note(*id, *epoch, |it| it.is_prompted = true);
+                }
             }
-        };
-        self.heard.not_prompted(&later);
-        let mut all = self.heard.all();
-        for (id, heard) in all.iter_mut().filter(|(id, _)| brokers.contains(id)) {
-            heard.acts.shares_nothing = share_nothing.contains(id);
+            Err(error) => tracing::debug!(%error, "brokers were not prompted"),
         }
     }
 
-    /// Asks a broker which controller it names to clients, and uses up producer ids, without any producer, until it
-    /// asks for more. There are more than enough of them.
+    /// Deletes the topics of prompts that are no longer needed.
+    async fn clean_up(&self) {
+        let awaited = self.on_trial().into_iter().filter(|(id, epoch, _)| !self.heard.acts(*id, *epoch).isr);
+        delete_topics_of_prompts(self.log.as_ref(), self.writer, &awaited.map(|(id, ..)| id).collect()).await;
+    }
+
+    /// Asks a broker which controller it names to clients, and for its `min.insync.replicas`. Then uses up producer
+    /// ids, without any producer, until it asks for more. There are more than enough of them.
     async fn speak_with(&self, id: NodeId, epoch: BrokerEpoch, at: &Endpoint) -> Result<(), String> {
         let mut connection = BrokerConnection::open(at, &self.among.channel, self.own).await?;
         let no_topics = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
         let answer = connection.ask(&no_topics, METADATA_VERSION).await?;
-        self.heard.note(id, epoch, |acts| acts.names = Some(node(answer.controller_id)));
+        let min_in_sync = connection.read_setting(id, MIN_INSYNC_REPLICAS).await?.and_then(|value| value.parse().ok());
+        self.heard
+            .note(id, epoch, |it| (it.acts.names, it.min_in_sync) = (Some(node(answer.controller_id)), min_in_sync));
         let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
         for _ in 0..PRODUCER_IDS_MAX / PRODUCER_IDS_AT_ONCE {
             if self.heard.acts(id, epoch).producer_ids {
@@ -262,26 +277,37 @@ impl Acquainting<'_> {
     }
 }
 
+/// Deletes the topics of prompts, except those that one of the `awaited` brokers still needs.
+pub(super) async fn delete_topics_of_prompts(
+    log: &dyn MetadataLog,
+    writer: &MetadataWriter,
+    awaited: &BTreeSet<NodeId>,
+) {
+    let decide = |image: &MetadataImage| Ok(delete_proof_topics(image, awaited));
+    if !delete_proof_topics(&log.image(), awaited).records.is_empty()
+        && let Err(error) = writer.write_within(WriteClass::Administrative, WRITTEN_WITHIN, decide).await
+    {
+        tracing::debug!(%error, "the topics of prompts were not deleted");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn each_run_of_a_broker_is_prompted_until_it_has_asked() {
+    fn a_run_of_a_broker_is_prompted_once_and_only_after_it_has_asked_for_producer_ids() {
         let heard = Acquaintances::default();
         let (id, epoch) = (NodeId(1), BrokerEpoch(5));
-        let at = |epoch| [(id, epoch, Endpoint { host: "h".into(), port: 1, security_protocol: 0 })];
-        let only = BTreeSet::from([id]);
-        assert_eq!(heard.to_prompt(&at(epoch)), only);
-        assert!(heard.to_prompt(&at(epoch)).is_empty(), "not again at once");
-        heard.not_prompted(&only);
-        assert_eq!(heard.to_prompt(&at(epoch)), only, "except one that was not prompted after all");
+        let due = |epoch| heard.to_prompt(&[(id, epoch, Endpoint { host: "h".into(), port: 1, security_protocol: 0 })]);
+        assert!(due(epoch).is_empty(), "it was not asked yet");
+        heard.note(id, epoch, |it| (it.acts.names, it.min_in_sync) = (Some(NodeId(3000)), Some(2)));
+        assert!(due(epoch).is_empty(), "it may be unable to reach the controller");
         heard.hear(id, epoch, Question::ProducerIds);
-        let prompts = (0..1_000).filter(|_| !heard.to_prompt(&at(epoch)).is_empty()).count();
-        assert_eq!(prompts as u32, PROMPTED_MAX - 1);
-        heard.hear(id, epoch, Question::Isr);
-        assert_eq!(heard.acts(id, epoch), Acts { isr: true, producer_ids: true, ..Acts::default() });
-        assert_eq!(heard.to_prompt(&at(BrokerEpoch(9))), only, "another run remembers nothing");
+        assert_eq!(due(epoch), [(id, Some(2))].into());
+        assert!(due(BrokerEpoch(9)).is_empty(), "another run has proved nothing");
         assert_eq!(heard.acts(id, BrokerEpoch(9)), Acts::default());
+        heard.note(id, epoch, |it| it.is_prompted = true);
+        assert!(due(epoch).is_empty(), "once is enough");
     }
 }

@@ -10,7 +10,7 @@ mod observer;
 mod partitions;
 mod permission;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -31,7 +31,7 @@ pub use self::partitions::{UncleanElections, alive};
 
 pub(crate) use self::failed::failed;
 
-use self::acquaint::{Acquaintances, Acquainting, Question};
+use self::acquaint::{Acquaintances, Acquainting, Question, delete_topics_of_prompts};
 use self::admin::Admin;
 use self::features::api_versions;
 use self::lifecycle::Lifecycle;
@@ -43,7 +43,7 @@ use crate::convert::node;
 use crate::decide::authorize::{Action, Operation};
 use crate::decide::failed_directories::offline_partitions;
 use crate::error::KafkaError;
-use crate::proof::{Evidence, PartitionNames};
+use crate::proof::{Acts, Evidence, PartitionNames};
 use crate::wire::{
     self, Caller, ClientLogin, Forwarded, ListenerLimits, ListenerPort, ListenerSecurity, Request, Response, Service,
 };
@@ -62,6 +62,10 @@ pub struct AdvertisedListener {
 
 /// The addresses of all controllers, as in the brokers' `controller.quorum.voters`.
 pub type Advertised = BTreeMap<NodeId, AdvertisedListener>;
+
+/// Returns the brokers that the operator has left out of the takeover at present. They are served, but not made to
+/// prove that they work with this controller.
+pub type LeftOutBrokers = Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>;
 
 /// The options for serving brokers.
 #[derive(Clone)]
@@ -86,6 +90,8 @@ pub struct ServeOptions {
     pub among_brokers: Option<AmongBrokers>,
     /// What brokers in ZooKeeper mode have accepted, as shown by the migration's channel.
     pub deliveries: Deliveries,
+    /// The brokers that need not prove anything.
+    pub left_out: LeftOutBrokers,
 }
 
 /// How a controller acts as one of the brokers.
@@ -188,8 +194,14 @@ impl BrokerService {
     async fn acquaint(&self) {
         let Some(among) = &self.options.among_brokers else { return std::future::pending().await };
         let Self { log, writer, acquaintances: heard, .. } = self;
-        let deliveries = &self.options.deliveries;
-        Acquainting { own: self.options.node_id, log, writer, among, deliveries, heard }.watch().await;
+        let ServeOptions { node_id, deliveries, left_out, .. } = &self.options;
+        Acquainting { own: *node_id, log, writer, among, deliveries, heard, left_out }.watch().await;
+    }
+
+    /// Deletes the topics that were created for the proof, before the brokers get their own controller back. If that
+    /// fails they stay, empty, until the next takeover.
+    pub async fn abandon_proof(&self) {
+        delete_topics_of_prompts(self.log.as_ref(), &self.writer, &BTreeSet::new()).await;
     }
 
     /// What each live broker in ZooKeeper mode has proved to this controller, which must be the leader, because others
@@ -201,11 +213,13 @@ impl BrokerService {
         }
         let alive = self.migration.brokers_in_zookeeper().borrow().clone()?;
         let mut deliveries = self.options.deliveries.now();
+        let left_out = (self.options.left_out)();
         let mut of = |id: NodeId, presence: &BrokerPresence| {
             let broker = image.cluster().broker(id).filter(|broker| broker.is_migrating_zk_broker && !broker.fenced);
             let Some(broker) = broker else { return Evidence::default() };
             let asks_here = watched_czxid(broker.incarnation_id).is_some();
-            let acts = asks_here.then(|| self.acquaintances.acts(id, broker.epoch));
+            let acts = asks_here
+                .then(|| Acts { is_left_out: left_out.contains(&id), ..self.acquaintances.acts(id, broker.epoch) });
             let delivery = deliveries.remove(&id);
             let answered = delivery.as_ref().map(|delivery| delivery.offline.clone()).unwrap_or_default();
             let offline = offline_partitions(&image, id, &answered);

@@ -133,6 +133,7 @@ impl Served {
             limits: ListenerLimits::default(),
             among_brokers: None,
             deliveries: Deliveries::default(),
+            left_out: Arc::new(Default::default),
         };
         let writer = MetadataWriter::new(Arc::<KraftLog>::clone(&log), gate.clone(), Turns::default());
         let observed = Arc::<KraftLog>::clone(&log);

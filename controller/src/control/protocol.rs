@@ -1,5 +1,7 @@
 //! The messages that go over the socket.
 
+use std::collections::BTreeSet;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -36,7 +38,10 @@ pub enum Request {
     },
     /// A dry run of [`Self::Go`]. It is a request of its own, because an older controller would ignore a new field, and
     /// take the brokers over.
-    CheckGo,
+    CheckGo {
+        /// The brokers that `go` would leave out.
+        without: BTreeSet<i32>,
+    },
     /// Which brokers may be restarted into KRaft mode now. Answered at once.
     Roll(RollQuestion),
     /// Allow brokers to be restarted now, unless another operator is restarting some.
@@ -127,7 +132,7 @@ impl Request {
         match self {
             Self::Status
             | Self::Health
-            | Self::CheckGo
+            | Self::CheckGo { .. }
             | Self::CheckFinalize { .. }
             | Self::Roll(_)
             | Self::ReturnPermits { .. }

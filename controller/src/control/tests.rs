@@ -24,7 +24,7 @@ impl Handler for Echo {
         match request {
             Request::Status
             | Request::Health
-            | Request::CheckGo
+            | Request::CheckGo { .. }
             | Request::CheckFinalize { .. }
             | Request::Go { .. }
             | Request::Roll(_)

@@ -1,12 +1,13 @@
 //! The few figures that monitoring polls again and again.
 
+use std::collections::BTreeSet;
+
 use metadata_core::log::MetadataLog as _;
 use migration::{Authority, State};
 use serde::{Deserialize, Serialize};
 
 use crate::process::Controller;
 use crate::quorum::why_nobody_leads;
-use crate::report::served::ServedReport;
 
 const IN_DOUBT: &str = "another controller may be active in ZooKeeper, so no broker is served until that is settled";
 
@@ -39,7 +40,7 @@ impl Controller {
     pub fn health(&self) -> HealthReport {
         let quorum = self.log.quorum();
         let (log_end, sync) = (self.log.image().position(), self.chronicle.spent_in(State::SyncKRaftToZk));
-        let served = self.served();
+        let lacks = self.lacks(&BTreeSet::new());
         // The values stay in `status`, because any client can read the health.
         let other_settings = (!self.setting_differences().is_empty())
             .then(|| "the brokers and the controllers don't have the same settings: see `status`".to_owned());
@@ -51,7 +52,7 @@ impl Controller {
             // During the copy and the first requests to the brokers the migration is still at work, so a lack is not a
             // fault.
             let written = status.state == State::DualWrite;
-            served.iter().flatten().flat_map(ServedReport::sentences).next().filter(|_| written)
+            lacks.into_iter().next().filter(|_| written)
         };
         HealthReport {
             unfit: inactive

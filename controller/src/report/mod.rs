@@ -521,7 +521,7 @@ impl StatusReport {
     }
 }
 
-fn ids(ids: impl Iterator<Item = i32>) -> String {
+pub(crate) fn ids(ids: impl Iterator<Item = i32>) -> String {
     let ids: Vec<_> = ids.map(|id| id.to_string()).collect();
     if ids.is_empty() { "none".to_owned() } else { ids.join(", ") }
 }

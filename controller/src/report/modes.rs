@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::ids;
 
-/// The brokers that are registered in the log, by the mode in which they were last started.
+/// The brokers, by the mode in which they were last started. One that is known only by its replicas is down, and still
+/// to be restarted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BrokerModes {
     /// Brokers that were started in KRaft mode.
@@ -25,12 +26,18 @@ impl BrokerModes {
             alike.push(id.0);
             modes.fenced.extend(broker.fenced.then_some(id.0));
         }
+        for id in image.topics().tally().brokers().filter(|id| image.cluster().broker(*id).is_none()) {
+            modes.remaining.push(id.0);
+            modes.fenced.push(id.0);
+        }
+        modes.remaining.sort_unstable();
+        modes.fenced.sort_unstable();
         modes
     }
 
-    /// Whether every broker runs in KRaft mode. One that was stopped for its restart does not.
+    /// Whether every broker runs in KRaft mode. One that was stopped for its restart does not, and there must be one.
     pub fn are_all_back(&self) -> bool {
-        self.remaining.is_empty() && self.fenced.is_empty()
+        !self.in_kraft_mode.is_empty() && self.remaining.is_empty() && self.fenced.is_empty()
     }
 
     /// For example "1 of 3 brokers in KRaft mode; still to be restarted: 1, 2"; `None` if no broker is registered.
@@ -51,6 +58,20 @@ mod tests {
     use metadata_core::record::RegisterBrokerRecord;
 
     use super::*;
+    use crate::roll::testkit::{broker, image, partition};
+
+    #[test]
+    fn brokers_are_not_all_back_with_none_there_one_missing_or_one_never_registered() {
+        let (up, replicas) = (|id| broker(id, false, false), || partition(0, &[1, 2], &[1]));
+        for (what, records, expected) in [
+            ("both are back", vec![up(1), up(2), replicas()], true),
+            ("no broker is there", vec![], false),
+            ("one is missing", vec![up(1), broker(2, false, true), replicas()], false),
+            ("one has never registered", vec![up(1), replicas()], false),
+        ] {
+            assert_eq!(BrokerModes::of(&image(records)).are_all_back(), expected, "{what}");
+        }
+    }
 
     #[test]
     fn a_broker_that_died_after_its_restart_is_not_hidden_among_those_that_are_done() {

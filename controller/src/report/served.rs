@@ -8,10 +8,14 @@ use broker_service::channel::Delivery;
 use broker_service::proof::Evidence;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::log::MetadataLog as _;
+use metadata_core::record::ZkMigrationState;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::process::Controller;
+
+/// The reason while `/brokers/ids` can't be read.
+pub(crate) const BROKERS_UNKNOWN: &str = "it is unknown which brokers are alive, because ZooKeeper does not answer";
 
 /// How the leader serves one broker in ZooKeeper mode.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +42,16 @@ impl Controller {
         let service = self.service()?;
         let end = self.log.image().position().end_offset;
         Some(ServedReport::of_all(&service.evidence()?, self.data_dir.node_id, end, Instant::now()))
+    }
+
+    /// What live brokers in ZooKeeper mode have not shown yet, as sentences, except for those in `without`. Empty if no
+    /// such broker can depend on this controller: it serves none, or the migration is not between copy and
+    /// finalization.
+    pub(crate) fn lacks(&self, without: &BTreeSet<i32>) -> Vec<String> {
+        if !self.rules.serves || self.log.image().zk_migration_state() != ZkMigrationState::Migration {
+            return Vec::new();
+        }
+        ServedReport::lacks_if_known(self.served().as_deref(), without)
     }
 }
 
@@ -69,6 +83,11 @@ impl ServedReport {
         self.lacks.iter().map(|lack| format!("broker {} {lack}", self.id))
     }
 
+    /// As [`Self::lacks_of`]; it is a lack too if the brokers are unknown.
+    fn lacks_if_known(all: Option<&[Self]>, without: &BTreeSet<i32>) -> Vec<String> {
+        all.map_or_else(|| vec![BROKERS_UNKNOWN.to_owned()], |all| Self::lacks_of(all, without))
+    }
+
     /// What all brokers have not shown yet, as sentences, except for the brokers in `without`.
     pub(crate) fn lacks_of(all: &[Self], without: &BTreeSet<i32>) -> Vec<String> {
         all.iter().filter(|broker| !without.contains(&broker.id)).flat_map(Self::sentences).collect()
@@ -80,6 +99,15 @@ mod tests {
     use broker_service::channel::Unanswered;
 
     use super::*;
+
+    /// A broker that is down is not a fault of the controller: `next` waits for it by the log.
+    #[test]
+    fn health_is_bad_while_the_brokers_are_unknown_or_a_live_one_was_not_yet_asked() {
+        let not_asked =
+            ServedReport::of_all(&[(NodeId(1), Evidence::default())].into(), NodeId(3000), Offset(1), Instant::now());
+        let lacks = |all: Option<&[ServedReport]>| ServedReport::lacks_if_known(all, &BTreeSet::new()).len();
+        assert_eq!([lacks(None), lacks(Some(&not_asked)), lacks(Some(&[]))], [1, 1, 0]);
+    }
 
     #[test]
     fn a_broker_is_as_far_behind_as_the_first_thing_that_it_has_not_answered() {

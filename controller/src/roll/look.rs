@@ -7,7 +7,7 @@ use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage, PartitionRegistration, TopicPartition};
 use serde::{Deserialize, Serialize};
 
-use super::restarts::Answering;
+use super::restarts::{Answering, Retention};
 use super::together::together;
 
 /// How many partitions are named for one reason; all are counted.
@@ -23,7 +23,7 @@ pub enum Standing {
     InKraftMode,
     /// It runs in ZooKeeper mode.
     InZooKeeperMode,
-    /// It is down, and was not started in KRaft mode yet.
+    /// It has left `/brokers/ids`, and was not started in KRaft mode yet.
     Away,
     /// It is alive in `/brokers/ids`, but not in the log.
     NotRegistered,
@@ -49,6 +49,9 @@ pub struct RollQuestion {
     /// Whether to accept the listeners of restarted brokers as they are.
     #[serde(default)]
     pub despite_listeners: bool,
+    /// Whether to accept that restarted brokers have lost messages, or have not shown that they still have them.
+    #[serde(default)]
+    pub despite_loss: bool,
 }
 
 impl RollQuestion {
@@ -65,8 +68,12 @@ pub struct RollReport {
     pub in_kraft_mode: Vec<i32>,
     /// Brokers that are still to be restarted.
     pub remaining: Vec<i32>,
-    /// Remaining brokers that are down now. Some may be known only by their replicas.
+    /// Remaining brokers that are not in `/brokers/ids`. They may still run. Some may be known only by their replicas.
     pub away: Vec<i32>,
+    /// Those of `away` whose listener has refused connections for ten seconds or more.
+    pub down: Vec<i32>,
+    /// Remaining brokers with replicas whose topic ids were never compared with the log's, because `go` left them out.
+    pub uncompared: Vec<i32>,
     /// Brokers that are alive in `/brokers/ids`, but not in the log.
     pub not_registered: Vec<i32>,
     /// Remaining brokers of which any one may be restarted now, whichever were meant.
@@ -89,6 +96,11 @@ pub struct RollReport {
     pub worse: Vec<String>,
     /// Listeners of restarted brokers with another certificate than before, a sentence for each.
     pub renewed: Vec<String>,
+    /// Messages that restarted brokers have lost, a sentence for each broker. They are in `waiting_for`, too.
+    pub lost: Vec<String>,
+    /// Brokers in KRaft mode that have the only in-sync replica of a partition, and whose end offsets from before the
+    /// restart this controller does not know.
+    pub unmeasured: Vec<i32>,
 }
 
 /// Partitions that have too few replicas to do without a broker.
@@ -105,27 +117,46 @@ pub struct UnavailablePartitions {
 impl RollReport {
     /// Judges the present metadata. `alive` are the brokers in `/brokers/ids`.
     pub fn of(image: &MetadataImage, alive: impl IntoIterator<Item = NodeId>, question: &RollQuestion) -> Self {
+        Self::leaving_out(image, alive, question, &BTreeSet::new())
+    }
+
+    /// The same after a `go` that has left brokers out. One of them that is gone, and whose replicas were moved away,
+    /// is no longer waited for. It can't be unregistered yet, because only a broker in KRaft mode forwards that
+    /// request.
+    pub(super) fn leaving_out(
+        image: &MetadataImage,
+        alive: impl IntoIterator<Item = NodeId>,
+        question: &RollQuestion,
+        left_out: &BTreeSet<i32>,
+    ) -> Self {
         let min_in_sync = MinInSync::of(image, question.min_in_sync);
         let alive: BTreeSet<NodeId> = alive.into_iter().collect();
-        let brokers = || image.cluster().brokers();
+        let with_replicas: BTreeSet<NodeId> = image.topics().tally().brokers().collect();
+        let is_retired = |id: &NodeId| left_out.contains(&id.0) && !alive.contains(id) && !with_replicas.contains(id);
+        let brokers =
+            || image.cluster().brokers().filter(|(id, broker)| !(broker.is_migrating_zk_broker && is_retired(id)));
         let registered: BTreeSet<NodeId> = brokers().map(|(id, _)| id).collect();
         let not_registered: BTreeSet<NodeId> = alive.difference(&registered).copied().collect();
         let (old, new): (Vec<_>, Vec<_>) = brokers().partition(|(_, broker)| broker.is_migrating_zk_broker);
         let mut partitions = Partitions::of(image, question.min_in_sync);
-        // A broker that was down from the beginning was never registered, and will be started in KRaft mode like the
-        // others.
-        let with_replicas = image.topics().tally().brokers();
-        let mut away: BTreeSet<NodeId> =
-            with_replicas.filter(|id| !registered.contains(id) && !alive.contains(id)).collect();
+        // A broker that was down from the beginning was never registered.
+        let mut away: BTreeSet<NodeId> = &(&with_replicas - &registered) - &alive;
+        let mut waiting_for: Vec<String> =
+            away.iter().map(|id| format!("broker {id} has replicas, and is not running")).collect();
         let remaining: BTreeSet<NodeId> = old.iter().map(|(id, _)| *id).chain(away.iter().copied()).collect();
         away.extend(old.iter().filter(|(id, broker)| broker.fenced && !alive.contains(id)).map(|(id, _)| *id));
-        let mut waiting_for: Vec<String> = brokers()
-            .filter_map(|(id, broker)| match (broker.fenced, broker.in_controlled_shutdown) {
-                (true, _) => Some(format!("broker {id} is not back yet")),
-                (false, true) => Some(format!("broker {id} is shutting down")),
-                (false, false) => None,
-            })
-            .collect();
+        waiting_for.extend(brokers().filter_map(|(id, broker)| match (broker.fenced, broker.in_controlled_shutdown) {
+            (true, _) => Some(format!("broker {id} is not back yet")),
+            (false, true) => Some(format!("broker {id} is shutting down")),
+            // It is about to be fenced.
+            _ if broker.is_migrating_zk_broker && !alive.contains(&id) => {
+                Some(format!("broker {id} has left /brokers/ids"))
+            }
+            (false, false) => None,
+        }));
+        if registered.is_empty() && waiting_for.is_empty() {
+            waiting_for.push("no broker is registered".to_owned());
+        }
         waiting_for.extend(partitions.unsettled());
         let unavailable = remaining.iter().filter_map(|id| {
             let Found { count, named } = partitions.by_broker.remove(id)?;
@@ -174,6 +205,14 @@ impl RollReport {
     #[must_use]
     pub(crate) fn answering(self, Answering { worse, renewed, as_before }: Answering) -> Self {
         Self { as_before, renewed, worse: worse.clone(), ..self.waiting_also_for(worse) }
+    }
+
+    /// Adds whether restarted brokers still have their messages.
+    #[must_use]
+    pub(super) fn retaining(self, Retention { compared, unmeasured }: Retention) -> Self {
+        let lost = compared.iter().filter_map(|it| it.loss.clone()).collect();
+        let reasons = compared.into_iter().flat_map(|it| [it.loss, it.pending]).flatten().collect();
+        Self { lost, unmeasured, ..self.waiting_also_for(reasons) }
     }
 
     /// Adds reasons that keep every broker from being restarted: while there are any, none is ready.
@@ -300,7 +339,7 @@ impl Partitions {
 }
 
 /// Some of the partitions, and how many more there are.
-fn some_of(partitions: &[String], count: usize) -> String {
+pub(super) fn some_of(partitions: &[String], count: usize) -> String {
     let named = partitions.iter().take(NAMED_MAX).cloned().collect::<Vec<_>>().join(", ");
     match count.saturating_sub(NAMED_MAX.min(partitions.len())) {
         0 => named,

@@ -1,9 +1,14 @@
 //! The roll of the brokers into KRaft mode, one after the other: which of them may be restarted now, and what each must
 //! have kept afterwards.
 
+mod downtime;
+mod end_offsets;
+mod gate;
 mod look;
 mod permits;
 mod restarts;
+#[cfg(test)]
+pub(crate) mod testkit;
 mod together;
 
 pub use self::look::{RollQuestion, RollReport, Standing, without_spare_replica};

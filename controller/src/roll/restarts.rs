@@ -1,14 +1,36 @@
-//! What a restart into KRaft mode must preserve: the settings with which a broker runs, and how its listeners answer.
+//! What a restart into KRaft mode must preserve: the settings with which a broker runs, how its listeners answer, and
+//! the messages that only it has.
 
-use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use broker_service::channel::{ChannelSecurity, ListenerAnswer, started_with, try_listener};
+use broker_service::channel::{
+    ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, started_with, try_listener,
+};
 use futures::future::join_all;
 use kafka_config::kraft_mode::needed_at_start;
 use metadata_core::id::{IncarnationId, NodeId};
-use metadata_core::image::{BrokerRegistration, MetadataImage};
+use metadata_core::image::{BrokerRegistration, Endpoint, MetadataImage};
+use metadata_core::log::MetadataLog;
+use metadata_core::record::ZkMigrationState;
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::downtime::{Downtimes, refuses_connections};
+use super::end_offsets::{Comparison, EndOffsets, Epochs, sole_replicas};
+
+/// How often the listeners of fenced brokers are tried.
+const TRIED_EVERY: Duration = Duration::from_secs(1);
+
+/// How often end offsets are noted, besides just before a restart.
+const NOTED_EVERY: Duration = Duration::from_secs(30);
+
+/// The pause after a failure is longer, because repeated logins with wrong credentials may lock an account.
+const NOTED_AFTER_FAILURE: Duration = Duration::from_secs(300);
+
+/// How long a broker may take to report end offsets.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 
 /// What the active controller knows of a broker that is about to be restarted. It has no `Debug`, because it may contain
 /// passwords.
@@ -25,7 +47,8 @@ pub struct BeforeRestart {
     /// The configuration with which the controller would continue as Apache Kafka's. It shows how brokers in KRaft mode
     /// reach the controllers. Or why it can't be read.
     pub controller: Result<String, String>,
-    /// Listeners that can't be compared after the restart, because they don't answer now: a sentence for each.
+    /// Listeners and end offsets that can't be compared after the restart, because there is no answer now: a sentence
+    /// for each.
     pub silent: Vec<String>,
 }
 
@@ -38,11 +61,15 @@ struct Tried {
     proved: Option<(IncarnationId, Judged)>,
 }
 
-/// Remembers how brokers were before their restart. Another controller does not know it.
+/// Remembers how brokers were before their restart. Only the controller that was asked knows their listeners; end
+/// offsets and downtimes are observed by every controller, so that the next leader has them too.
 pub(crate) struct Restarts {
     security: ChannelSecurity,
     inter_broker_listener: String,
     tried: Mutex<BTreeMap<NodeId, Tried>>,
+    /// Emptied for a broker once it has shown after its restart that it has everything.
+    end_offsets: Mutex<BTreeMap<NodeId, EndOffsets>>,
+    downtimes: Mutex<Downtimes>,
 }
 
 /// How the listeners of restarted brokers answer now.
@@ -56,17 +83,142 @@ pub(crate) struct Answering {
     pub(super) as_before: BTreeMap<i32, Vec<String>>,
 }
 
+/// Whether restarted brokers still have the messages that only they had.
+#[derive(Default)]
+pub(super) struct Retention {
+    /// The result for each broker that can be compared.
+    pub(super) compared: Vec<Comparison>,
+    /// Brokers in KRaft mode with such partitions whose end offsets this controller does not know from before.
+    pub(super) unmeasured: Vec<i32>,
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 impl Restarts {
     pub(crate) fn new(security: ChannelSecurity, inter_broker_listener: String) -> Self {
-        Self { security, inter_broker_listener, tried: Mutex::default() }
+        Self {
+            security,
+            inter_broker_listener,
+            tried: Mutex::default(),
+            end_offsets: Mutex::default(),
+            downtimes: Mutex::default(),
+        }
     }
 
     fn tried(&self) -> MutexGuard<'_, BTreeMap<NodeId, Tried>> {
-        self.tried.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.tried)
     }
 
-    /// Looks at a broker that may be restarted next, and remembers how its listeners answer. A broker
-    /// that does not run can't be asked. `controller` is the controller's configuration.
+    /// Observes the brokers in ZooKeeper mode during dual-write: which are down, and how far the partitions are written
+    /// that only one of them has. Runs until it is dropped.
+    pub(crate) async fn observe(self: Arc<Self>, log: Arc<dyn MetadataLog>) {
+        let downtimes = async {
+            loop {
+                let image = log.image();
+                let tried = in_zookeeper_mode(&image)
+                    .filter(|(_, broker)| broker.fenced)
+                    .map(async |(id, _)| refuses_connections(self.endpoint(&image, id)?).await.then_some(id));
+                let refusing = join_all(tried.collect::<Vec<_>>()).await;
+                locked(&self.downtimes).record(refusing.into_iter().flatten(), Instant::now());
+                drop(image);
+                sleep(TRIED_EVERY).await;
+            }
+        };
+        let end_offsets = async {
+            loop {
+                let failures = self.note_all_end_offsets(&log.image()).await;
+                sleep(if failures == 0 { NOTED_EVERY } else { NOTED_AFTER_FAILURE }).await;
+            }
+        };
+        tokio::join!(downtimes, end_offsets);
+    }
+
+    /// Whether a broker's listener has refused every connection for some time.
+    pub(super) fn is_down(&self, id: NodeId) -> bool {
+        locked(&self.downtimes).is_down(id)
+    }
+
+    fn endpoint<'a>(&self, image: &'a MetadataImage, id: NodeId) -> Option<&'a Endpoint> {
+        image.cluster().broker(id)?.endpoints.get(&self.inter_broker_listener)
+    }
+
+    async fn read_ends(
+        &self,
+        image: &MetadataImage,
+        id: NodeId,
+        epochs: &Epochs,
+    ) -> Result<BTreeMap<PartitionName, i64>, String> {
+        let endpoint =
+            self.endpoint(image, id).ok_or_else(|| format!("it has no listener {}", self.inter_broker_listener))?;
+        let late = |_| format!("it did not respond within {} s", ANSWERED_WITHIN.as_secs());
+        timeout(ANSWERED_WITHIN, read_end_offsets(endpoint, &self.security, epochs)).await.map_err(late)?
+    }
+
+    /// Returns how many brokers could not be asked.
+    async fn note_all_end_offsets(&self, image: &MetadataImage) -> usize {
+        let running: BTreeSet<_> =
+            in_zookeeper_mode(image).filter(|(_, broker)| !broker.fenced).map(|(id, _)| id).collect();
+        if running.is_empty() {
+            return 0;
+        }
+        let mut failures = 0;
+        for (id, epochs) in sole_replicas(image).into_iter().filter(|(id, _)| running.contains(id)) {
+            if let Err(reason) = self.note_end_offsets(image, id, &epochs).await {
+                tracing::debug!(broker = %id, reason, "end offsets were not noted");
+                failures += 1;
+            }
+        }
+        failures
+    }
+
+    /// Returns for how many of the partitions the broker has no end offset.
+    async fn note_end_offsets(&self, image: &MetadataImage, id: NodeId, epochs: &Epochs) -> Result<usize, String> {
+        let ends = self.read_ends(image, id, epochs).await?;
+        if !ends.is_empty() {
+            locked(&self.end_offsets).entry(id).or_default().record(image, epochs, &ends);
+        }
+        Ok(epochs.len().saturating_sub(ends.len()))
+    }
+
+    /// Compares the end offsets of restarted brokers with those from before, of each until it has shown that it has
+    /// everything.
+    pub(super) async fn compare_end_offsets(&self, image: &MetadataImage) -> Retention {
+        let (restarted, unmeasured) = {
+            let known = locked(&self.end_offsets);
+            let restarted =
+                known.iter().filter(|(id, _)| back(image, **id).is_some()).map(|(id, it)| (*id, it.clone()));
+            let unmeasured =
+                sole_replicas(image).into_keys().filter(|id| back(image, *id).is_some() && !known.contains_key(id));
+            (restarted.collect::<Vec<_>>(), unmeasured.map(|id| id.0).collect())
+        };
+        let mut compared = Vec::new();
+        for (id, before) in restarted {
+            let mut ends = BTreeMap::new();
+            for (leader, epochs) in before.questions(image) {
+                match self.read_ends(image, leader, &epochs).await {
+                    Ok(more) => ends.extend(more),
+                    Err(reason) => tracing::debug!(broker = %leader, reason, "end offsets can't be compared now"),
+                }
+            }
+            let comparison = before.compare(image, id, &ends);
+            if comparison == Comparison::default() {
+                locked(&self.end_offsets).insert(id, EndOffsets::default());
+            }
+            compared.push(comparison);
+        }
+        Retention { compared, unmeasured }
+    }
+
+    /// Accepts the partitions of restarted brokers as they are now.
+    pub(super) fn accept_loss(&self, image: &MetadataImage) {
+        let mut known = locked(&self.end_offsets);
+        known.iter_mut().filter(|(id, _)| back(image, **id).is_some()).for_each(|(_, it)| *it = EndOffsets::default());
+    }
+
+    /// Looks at a broker that may be restarted next, and remembers its listeners and its end offsets. A
+    /// broker that does not run can't be asked. `controller` is the controller's configuration.
     pub(crate) async fn look(
         &self,
         image: &MetadataImage,
@@ -87,10 +239,20 @@ impl Restarts {
             let refusal = answer.refusal.as_ref().filter(|_| !answer.is_comparable())?;
             Some(format!("listener {listener} of broker {id} can't be compared after the restart: {refusal}"))
         });
-        let silent = silent.collect();
+        let mut silent: Vec<_> = silent.collect();
         before.retain(|_, answer| answer.is_comparable());
         if broker.is_migrating_zk_broker {
             self.tried().insert(id, Tried { before, proved: None });
+            if let Some(epochs) = sole_replicas(image).remove(&id)
+                && let Some(why) = match self.note_end_offsets(image, id, &epochs).await {
+                    Ok(unknown) => (unknown > 0).then(|| format!("it has none for {unknown} of them")),
+                    Err(why) => Some(why),
+                }
+            {
+                silent.push(format!(
+                    "the end offsets of partitions that only broker {id} has can't be compared after the restart: {why}"
+                ));
+            }
         }
         let started_with = match endpoint {
             Some(endpoint) => started_with(endpoint, id, &self.security).await,
@@ -134,6 +296,12 @@ impl Restarts {
     pub(crate) fn accept(&self, image: &MetadataImage) {
         self.tried().retain(|id, _| back(image, *id).is_none());
     }
+}
+
+/// The brokers in ZooKeeper mode during dual-write; none before and afterwards.
+fn in_zookeeper_mode(image: &MetadataImage) -> impl Iterator<Item = (NodeId, &Arc<BrokerRegistration>)> {
+    let is_migrating = image.zk_migration_state() == ZkMigrationState::Migration;
+    image.cluster().brokers().filter(move |(_, broker)| is_migrating && broker.is_migrating_zk_broker)
 }
 
 /// The broker, if it is back in KRaft mode.

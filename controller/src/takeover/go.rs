@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use broker_registry::{Readiness, UnreadyReason};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::log::MetadataLog as _;
@@ -11,16 +12,13 @@ use migration::{State, Status};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::failure::{Failure, blocking, in_words};
-use crate::hand_over::KAFKA_PROPERTIES;
+use crate::failure::{Failure, in_words};
 use crate::process::Controller;
 use crate::quorum::lead;
 use crate::report::refusal::reasons_of;
 use crate::report::sentence;
-use crate::report::served::ServedReport;
-use crate::roll::{BeforeRestart, RollQuestion, RollReport};
 use crate::takeover::one_restart::not_taken_over_by_go;
-use crate::takeover::{GoOrder, Standing, Verdict};
+use crate::takeover::{GoOrder, Standing, Verdict, proof};
 
 /// How often the state is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -28,12 +26,21 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// How long a dry run waits for a controller that has only just started to look at the brokers.
 const CHECKED_WITHIN: Duration = Duration::from_secs(10);
 
+/// How long a dry run waits for the brokers to be probed, which takes longer the more partitions they have.
+const PROBED_WITHIN: Duration = Duration::from_secs(300);
+
+/// The way past a broker that can't be asked.
+const LEAVE_OUT: &str = "a broker that is down or can't be reached can be left out with --without-broker ID; it \
+    must then run once more in ZooKeeper mode before it is restarted into KRaft mode";
+
 /// The result of a takeover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GoReport {
-    /// The live brokers in ZooKeeper mode. Each has shown that it works with this controller, except for those that
-    /// were left out.
+    /// The live brokers in ZooKeeper mode. Each has shown that it works with this controller; in a dry run,
+    /// each has passed the checks.
     pub brokers: Vec<i32>,
+    /// The brokers that the order leaves out. They are not among `brokers`.
+    pub left_out: Vec<i32>,
     /// The brokers' listeners at which clients find no controller until a broker runs in KRaft mode: clients there
     /// can't create, grow or delete topics.
     pub without_controller: BTreeSet<String>,
@@ -46,85 +53,15 @@ pub struct GoReport {
 }
 
 impl Controller {
-    /// How far the roll of the brokers into KRaft mode is.
-    ///
-    /// # Errors
-    /// This controller does not lead, does not dual-write yet, or brokers have not shown yet that they work with it.
-    pub async fn roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
-        lead(&self.log).await?;
-        let status = self.watch().borrow().clone();
-        let image = self.log.image();
-        let not_yet = |what: &str| Failure::blocked(format!("no broker may be restarted into KRaft mode yet: {what}"));
-        if !self.is_proved() {
-            return Err(not_yet("the brokers have not shown that they work with the new controllers")
-                .whys(self.lacks())
-                .next("`zk2kraft go` returns once they have, or once they have their own controller back"));
-        }
-        if status.state == State::DualWrite || image.zk_migration_state() == ZkMigrationState::PostMigration {
-            let mut report = RollReport::of(&image, status.brokers.keys().copied(), question);
-            report.permitted = self.permits.holders(Instant::now(), |id| report.in_kraft_mode.contains(&id));
-            let Some(restarts) = &self.restarts else { return Ok(report.waiting_also_for(self.lacks())) };
-            if question.despite_listeners {
-                restarts.accept(&image);
-            }
-            return Ok(report.waiting_also_for(self.lacks()).answering(restarts.answering(&image).await));
-        }
-        Err(not_yet("dual-write is not running")
-            .whys(reasons_of(&status))
-            .next("`status` shows what the migration waits for"))
-    }
-
-    /// Looks at a broker that is about to be restarted, and remembers how its listeners answer.
-    ///
-    /// # Errors
-    /// This controller does not lead, or serves no brokers.
-    pub async fn before_restart(&self, id: NodeId) -> Result<BeforeRestart, Failure> {
-        lead(&self.log).await?;
-        let restarts = self.restarts.as_ref().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
-        let path = self.data_dir.path.join(KAFKA_PROPERTIES);
-        let controller = blocking("the controller's configuration was not read", move || {
-            Ok(kafka_config::load(&path).map(|file| file.text()).map_err(|error| error.to_string()))
-        });
-        Ok(restarts.look(&self.log.image(), id, controller.await?).await)
-    }
-
-    /// Allows brokers to be restarted now, or to be started if they are down. `by` says who restarts them; an operator who
-    /// asks again for the same brokers keeps the permit.
-    ///
-    /// # Errors
-    /// This controller does not lead, the brokers can't be spared now, or another operator is restarting brokers.
-    pub async fn allow_restart(&self, question: RollQuestion, by: &str) -> Result<(), Failure> {
-        let brokers: Vec<i32> = question.among.iter().copied().collect();
-        if self.permits.renew(&brokers, by, Instant::now()) {
-            return Ok(());
-        }
-        let roll = self.roll(&RollQuestion { at_once: brokers.len(), ..question }).await?;
-        let are_down = brokers.iter().all(|id| roll.away.contains(id));
-        if !are_down && roll.together != brokers {
-            let unavailable = roll.unavailable.iter().filter(|it| brokers.contains(&it.broker)).map(|it| it.reason());
-            return Err(Failure::blocked("these brokers can't be restarted now")
-                .whys(roll.waiting_for.iter().cloned().chain(unavailable))
-                .next("ask again in a moment"));
-        }
-        let is_back = |id| roll.in_kraft_mode.contains(&id);
-        self.permits.give(&brokers, by, are_down, Instant::now(), is_back)
-    }
-
-    /// Whether no takeover is under way: every one was proved, or there was none.
+    /// Whether no takeover is under way: every one was proved, or there was none. An order that can't be read is not
+    /// proved.
     pub(crate) fn is_proved(&self) -> bool {
-        Standing::of(&self.log).is_none_or(|standing| standing.proved)
+        Standing::of(&self.log).map_or_else(|| self.log.standing_order().is_none(), |standing| standing.proved)
     }
 
     /// Whether a takeover is under way. It ends when the brokers work with this controller, or have their own one back.
     pub fn sees_a_takeover_through(&self) -> bool {
         self.takeover.is_some() && !self.is_proved()
-    }
-
-    /// What live brokers in ZooKeeper mode have not shown yet, as sentences, without those that were left out of the
-    /// takeover.
-    fn lacks(&self) -> Vec<String> {
-        let without = Standing::of(&self.log).map(|standing| standing.order.without).unwrap_or_default();
-        ServedReport::lacks_of(&self.served().unwrap_or_default(), &without)
     }
 
     /// Takes over brokers that run without migration settings. Returns once everything is copied, dual-write runs, and
@@ -150,13 +87,10 @@ impl Controller {
         // A takeover that is under way must come to its verdict.
         let unverified_settings = if self.is_proved() { self.check_settings_for_go().await? } else { Vec::new() };
         let is_trial = order.trial_seconds.is_some();
-        let standing = Standing { order, proved: false }.written().ok_or_else(|| {
-            Failure::usage("too many brokers are left out").next("leave out only those that are known to be broken")
-        })?;
         // The verdict on an earlier order does not answer this one.
         told.send_replace(None);
-        let ordered = self.log.set_standing_order(Some(standing)).await;
-        ordered.map_err(|error| Failure::from(error).while_doing("the brokers are not taken over"))?;
+        let ordered = self.standing(order).write(&self.log).await;
+        ordered.map_err(|failure| failure.while_doing("the brokers are not taken over"))?;
         let mut status = self.watch();
         let mut taken_over = None;
         loop {
@@ -164,8 +98,10 @@ impl Controller {
                 biased;
                 ended = verdict.wait_for(Option::is_some) => {
                     let ended = ended.ok().and_then(|ended| ended.clone()).ok_or_else(stopped)?;
-                    let report = taken_over.unwrap_or_else(|| self.report());
-                    return judged(ended, is_trial, GoReport { unverified_settings, ..report });
+                    let earlier = taken_over.filter(|_| ended != Verdict::Proved);
+                    let report = earlier.unwrap_or_else(|| self.report(&self.left_out()));
+                    let report = GoReport { unverified_settings, ..report };
+                    return judged(ended, is_trial, report, &status.borrow());
                 }
                 // Once the migration has ended, only the verdict is left to wait for.
                 Ok(()) = status.changed() => {}
@@ -179,17 +115,18 @@ impl Controller {
                     .next("run the same command on the controller that leads now; `zk2kraft status` names it"));
             }
             // At the end of a trial the brokers are no longer served, so the report is made now.
-            if state == State::DualWrite && taken_over.is_none() {
-                taken_over = Some(self.report());
+            if state == State::DualWrite {
+                taken_over = Some(self.report(&self.left_out()));
             }
         }
     }
 
-    /// Checks everything that [`Self::go`] checks before its first write, and takes nothing over.
+    /// Checks everything that [`Self::go`] checks before its first write if it leaves out the brokers in `without`, and
+    /// takes nothing over.
     ///
     /// # Errors
     /// This controller does not lead, the brokers were already taken over, or something is in the way.
-    pub async fn check_go(&self) -> Result<GoReport, Failure> {
+    pub async fn check_go(&self, without: &BTreeSet<i32>) -> Result<GoReport, Failure> {
         lead(&self.log).await?;
         if self.takeover.is_none() {
             return Err(not_taken_over_by_go(self.rules.serves));
@@ -204,33 +141,50 @@ impl Controller {
                 .whys(reasons)
                 .next("fix these problems, then run the same command again")
         };
-        let is_ready = |now: &Status| {
-            let awaits_go = now.assessment.as_ref().is_some_and(|brokers| brokers.awaits_go());
-            now.state == State::WaitForBrokers && now.reason.is_some() && now.blocked_by.is_none() && awaits_go
-        };
         let mut status = self.watch();
+        self.handle.probe_again().await.map_err(|_| stopped())?;
+        // If this takes too long, the brokers that were not asked are named below.
+        drop(timeout(PROBED_WITHIN, status.wait_for(|now| !is_probing(now))).await);
+        let is_ready = |now: &Status| obstacles(now, without).is_empty();
         let is_ready = timeout(CHECKED_WITHIN, status.wait_for(is_ready)).await.is_ok_and(|ready| ready.is_ok());
         // Only now, because a controller that has just started does not know the brokers yet.
         let unverified_settings = self.check_settings_for_go().await?;
         if !is_ready {
             let now = status.borrow();
-            let doing = format!("the controller is still {}", sentence(now.state, now.decision));
-            return Err(refused(if now.reason.is_some() { reasons_of(&now) } else { vec![doing] }));
+            return Err(advising(refused(obstacles(&now, without)), &now));
         }
         migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(in_words(&error)))?;
         let listeners =
             status.borrow().brokers.values().flat_map(|it| it.endpoints.keys().cloned()).collect::<BTreeSet<_>>();
-        Ok(GoReport { without_controller: &listeners - &self.found_at, unverified_settings, ..self.report() })
+        Ok(GoReport { without_controller: &listeners - &self.found_at, unverified_settings, ..self.report(without) })
     }
 
-    fn report(&self) -> GoReport {
-        let brokers = self.watch().borrow().brokers.keys().map(|id| id.0).collect();
+    fn standing(&self, order: GoOrder) -> Standing {
+        Standing::new(order, &self.watch().borrow().brokers)
+    }
+
+    /// The brokers that the order in the log leaves out.
+    pub(crate) fn left_out(&self) -> BTreeSet<i32> {
+        Standing::of(&self.log).map(|standing| standing.order.without).unwrap_or_default()
+    }
+
+    fn report(&self, without: &BTreeSet<i32>) -> GoReport {
+        let brokers = self.watch().borrow().brokers.keys().map(|id| id.0).filter(|id| !without.contains(id)).collect();
+        let left_out = without.iter().copied().collect();
         let without_controller = without_controller(&self.log.image(), &self.found_at);
         let out_of_step = self.quorum().out_of_step();
-        GoReport { brokers, without_controller, out_of_step, unverified_settings: Vec::new(), given_back_to: None }
+        GoReport {
+            brokers,
+            left_out,
+            without_controller,
+            out_of_step,
+            unverified_settings: Vec::new(),
+            given_back_to: None,
+        }
     }
 
-    /// Answers a repeated `go` after the takeover, by the present state of the brokers.
+    /// Answers a repeated `go` after the takeover, by the present state of the brokers. From now on only the
+    /// brokers that this order names are left out.
     async fn again(&self, order: &GoOrder) -> Result<GoReport, Failure> {
         if order.trial_seconds.is_some() {
             return Err(Failure::blocked("this can't be a trial: the brokers have already been taken over")
@@ -238,9 +192,13 @@ impl Controller {
         }
         let deadline = Instant::now() + order.within();
         loop {
-            let lacks = self.lacks();
+            if self.left_out() != order.without {
+                let uncompared = Standing::of(&self.log).map(|standing| standing.uncompared).unwrap_or_default();
+                Standing { proved: true, uncompared, ..self.standing(order.clone()) }.write(&self.log).await?;
+            }
+            let lacks = self.lacks_of_proof(order);
             if lacks.is_empty() && self.watch().borrow().state == State::DualWrite {
-                return Ok(self.report());
+                return Ok(self.report(&order.without));
             }
             if Instant::now() >= deadline {
                 return Err(Failure::blocked("the brokers have already been taken over, but not everything works now")
@@ -253,6 +211,41 @@ impl Controller {
             sleep(LOOK_EVERY).await;
         }
     }
+
+    fn lacks_of_proof(&self, order: &GoOrder) -> Vec<String> {
+        let evidence = self.service().and_then(|service| service.evidence());
+        let own = self.data_dir.node_id;
+        proof::lacks(&self.log.image(), evidence.as_ref(), &BTreeSet::new(), &order.without, own, Instant::now())
+    }
+}
+
+fn is_probing(status: &Status) -> bool {
+    let mut brokers = status.assessment.iter().flat_map(|assessment| &assessment.brokers);
+    status.state == State::WaitForBrokers
+        && status.blocked_by.is_none()
+        && brokers.any(|it| it.unready.contains(&UnreadyReason::NotProbed))
+}
+
+/// What would keep a `go` that leaves out `without` from claiming, as sentences.
+fn obstacles(status: &Status, without: &BTreeSet<i32>) -> Vec<String> {
+    // In this state, a reason that is not a failure shows that this leader has judged the brokers.
+    let is_judged = status.state == State::WaitForBrokers && status.reason.is_some() && status.blocked_by.is_none();
+    let left_out = without.iter().copied().map(NodeId).collect();
+    match status.assessment.clone().filter(|_| is_judged).map(|brokers| brokers.leaving_out(&left_out).verdict) {
+        Some(Readiness::Ready { .. }) => Vec::new(),
+        Some(Readiness::Waiting(brokers)) => brokers.iter().map(ToString::to_string).collect(),
+        None if status.reason.is_some() => reasons_of(status),
+        None => vec![format!("the controller is still {}", sentence(status.state, status.decision))],
+    }
+}
+
+/// Adds the way past a broker that can't be asked, if there is one.
+fn advising(refusal: Failure, status: &Status) -> Failure {
+    match status.assessment.iter().flat_map(|it| &it.brokers).flat_map(|it| &it.unready).any(UnreadyReason::is_absence)
+    {
+        true => refusal.next(LEAVE_OUT),
+        false => refusal,
+    }
 }
 
 fn stopped() -> Failure {
@@ -260,12 +253,18 @@ fn stopped() -> Failure {
 }
 
 /// Turns a verdict into the result of `go`.
-fn judged(verdict: Verdict, is_trial: bool, report: GoReport) -> Result<GoReport, Failure> {
+fn judged(verdict: Verdict, is_trial: bool, report: GoReport, status: &Status) -> Result<GoReport, Failure> {
     match verdict {
+        Verdict::Proved if is_trial => Err(Failure::blocked("the brokers did not get their own controller back")
+            .why("another `go`, without --trial, has taken them over for good")
+            .next("keep the controllers running; `zk2kraft rollback` gives the brokers their own controller back")),
         Verdict::Proved => Ok(report),
-        Verdict::NotTakenOver { why } => Err(Failure::blocked("the brokers are not taken over")
-            .whys(why)
-            .next("fix these problems, then run the same command again; until then nothing happens")),
+        Verdict::NotTakenOver { why } => Err(advising(
+            Failure::blocked("the brokers are not taken over")
+                .whys(why)
+                .next("fix these problems, then run the same command again; until then nothing happens"),
+            status,
+        )),
         Verdict::GivenBack { lacks, given_back } if is_trial && lacks.is_empty() && given_back.troubles.is_empty() => {
             Ok(GoReport { given_back_to: given_back.controller, ..report })
         }

@@ -9,6 +9,7 @@ pub(crate) mod go;
 pub(crate) mod one_restart;
 
 mod order;
+mod proof;
 mod step;
 
 use std::collections::BTreeSet;
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::serve::BrokerService;
-use metadata_core::id::NodeId;
+use metadata_core::id::{KRaftLeaderEpoch, NodeId};
 use metadata_core::log::MetadataLog as _;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
@@ -29,7 +30,6 @@ pub(crate) use self::order::Standing;
 use self::step::{Does, Moment, Spent, Step, step};
 use crate::failure::Failure;
 use crate::report::refusal::reasons_of;
-use crate::report::served::ServedReport;
 use crate::rollback::{GivingBack, RollbackOrder};
 
 /// How often it is checked what brokers have shown.
@@ -80,6 +80,8 @@ pub(crate) struct Takeover {
 #[derive(Debug)]
 struct Known {
     order: GoOrder,
+    /// The epoch in which this controller leads.
+    epoch: KRaftLeaderEpoch,
     /// Whether the migration was told to go. Once is enough, because each time makes it retry at once.
     heard: bool,
     looked: Instant,
@@ -94,9 +96,10 @@ struct Known {
 }
 
 impl Known {
-    fn new(order: GoOrder) -> Self {
+    fn new(order: GoOrder, epoch: KRaftLeaderEpoch) -> Self {
         Self {
             order,
+            epoch,
             heard: false,
             looked: Instant::now(),
             spent: Spent::default(),
@@ -117,18 +120,26 @@ impl Takeover {
         let mut last = None;
         loop {
             look.tick().await;
+            // The order is read second, so that it includes what every earlier leader did to it.
+            let epoch = self.leader_epoch().await;
             // Once the migration is finalized there is nothing to give back.
             let is_finalized = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
-            let standing = Standing::of(&self.log).filter(|standing| !standing.proved && !is_finalized);
-            let order = match standing {
-                Some(Standing { order, .. }) if self.leads().await => order,
-                _ => {
-                    last = None;
+            let (epoch, order) = match epoch.zip(Standing::of(&self.log).filter(|_| !is_finalized)) {
+                Some((epoch, standing)) if !standing.proved => (epoch, standing.order),
+                done => {
+                    if last.take().is_some()
+                        && let Err(error) = self.handle.not_now().await
+                    {
+                        tracing::debug!(%error, "no migration is left that could claim");
+                    }
+                    if let Some((_, standing)) = done.filter(|(_, standing)| !standing.uncompared.is_empty()) {
+                        self.record_comparisons(standing).await;
+                    }
                     continue;
                 }
             };
-            let mut known =
-                last.take().filter(|known: &Known| known.order == order).unwrap_or_else(|| Known::new(order));
+            let known = last.take().filter(|known: &Known| known.order == order && known.epoch == epoch);
+            let mut known = known.unwrap_or_else(|| Known::new(order, epoch));
             if known.not_given_back.is_none_or(|at| at.elapsed() >= TRIED_AGAIN_AFTER) && self.is_over(&mut known).await
             {
                 return;
@@ -137,11 +148,11 @@ impl Takeover {
         }
     }
 
-    /// Whether this controller is responsible for the order. No leader is active on a log with an unfinished rollback,
-    /// but the leader must still finish it.
-    async fn leads(&self) -> bool {
-        let now = self.log.leadership(None).await;
-        now.is_ok_and(|now| now.leader == Some(self.own) && (now.active || self.giving_back.has_begun()))
+    /// The epoch in which this controller is responsible for the order, if it is. No leader is active on a log with an
+    /// unfinished rollback, but the leader must still finish it.
+    async fn leader_epoch(&self) -> Option<KRaftLeaderEpoch> {
+        let now = self.log.leadership(None).await.ok()?;
+        (now.leader == Some(self.own) && (now.active || self.giving_back.has_begun())).then_some(now.epoch)
     }
 
     /// Takes the next step. Returns whether there is nothing left to control.
@@ -156,7 +167,7 @@ impl Takeover {
             return self.give_back(known, lacks).await;
         }
         // The order may have been given to an earlier leader.
-        if !known.heard && self.handle.go().await.is_err() {
+        if !known.heard && self.handle.go(known.epoch, known.order.left_out()).await.is_err() {
             return true;
         }
         known.heard = true;
@@ -166,7 +177,10 @@ impl Takeover {
             Step::Proved if known.order.trial_seconds.is_some() => known.proved = Some(Instant::now()),
             Step::Proved => self.prove(known).await,
             Step::GiveUp => return self.give_up(known).await,
-            Step::GiveBack(lacks) => return self.give_back(known, lacks).await,
+            Step::GiveBack(lacks) => {
+                self.service.abandon_proof().await;
+                return self.give_back(known, lacks).await;
+            }
         }
         false
     }
@@ -186,30 +200,33 @@ impl Takeover {
 
     /// What brokers have not shown yet, except for those that were left out.
     fn lacks(&self, known: &Known) -> Vec<String> {
-        let Some(evidence) = self.service.evidence() else {
-            return vec!["it is unknown which brokers are alive, because ZooKeeper does not answer".to_owned()];
-        };
-        let image = self.log.image();
-        let is_in_kraft_mode = |id| image.cluster().broker(id).is_some_and(|broker| !broker.is_migrating_zk_broker);
-        let without = &known.order.without;
-        let gone = known
-            .alive
-            .iter()
-            .filter(|id| !evidence.contains_key(id) && !is_in_kraft_mode(**id) && !without.contains(&id.0));
-        let all = ServedReport::of_all(&evidence, self.own, image.position().end_offset, Instant::now());
-        let mut lacks = ServedReport::lacks_of(&all, without);
-        lacks.extend(gone.map(|id| format!("broker {id} has left /brokers/ids since the takeover began")));
-        lacks
+        let (image, evidence) = (self.log.image(), self.service.evidence());
+        proof::lacks(&image, evidence.as_ref(), &known.alive, &known.order.without, self.own, Instant::now())
     }
 
     /// Marks the order as done. It stays in the log only if brokers were left out, to remember them.
     async fn prove(&self, known: &Known) {
-        let order = known.order.clone();
-        let left_out = !order.without.is_empty();
-        let rest = left_out.then_some(Standing { order, proved: true }).and_then(|rest| rest.written());
-        match self.log.set_standing_order(rest).await {
+        let Some(standing) = Standing::of(&self.log).filter(|standing| standing.order == known.order) else { return };
+        let standing = Standing { proved: true, uncompared: self.still_uncompared(&standing), ..standing };
+        match standing.write(&self.log).await {
             Ok(()) => drop(self.verdict.send_replace(Some(Verdict::Proved))),
-            Err(error) => tracing::debug!(%error, "the order stands until this is written"),
+            Err(failure) => tracing::debug!(%failure, "the order stands until this is written"),
+        }
+    }
+
+    fn still_uncompared(&self, standing: &Standing) -> BTreeSet<i32> {
+        let evidence = self.service.evidence().unwrap_or_default();
+        let is_compared = |id: &i32| evidence.get(&NodeId(*id)).is_some_and(proof::has_compared_ids);
+        standing.uncompared.iter().copied().filter(|id| !is_compared(id)).collect()
+    }
+
+    /// Tells every later leader which of the brokers that were left out have compared their topic ids by now.
+    async fn record_comparisons(&self, standing: Standing) {
+        let uncompared = self.still_uncompared(&standing);
+        if uncompared != standing.uncompared
+            && let Err(failure) = (Standing { uncompared, ..standing }).write(&self.log).await
+        {
+            tracing::debug!(%failure, "the brokers count as not compared until this is written");
         }
     }
 

@@ -1,10 +1,15 @@
 //! The operator's `go` order, as it is kept for every later leader.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use metadata_core::brokers::{BrokerIncarnation, BrokerPresence};
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
 use serde::{Deserialize, Serialize};
 use store_kraft::{KraftLog, StandingOrder};
+
+use crate::failure::Failure;
 
 /// How brokers that run without migration settings are to be taken over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,7 +20,7 @@ pub struct GoOrder {
     pub within_seconds: u64,
     /// For a trial: how many seconds after every broker has shown it the role goes back.
     pub trial_seconds: Option<u64>,
-    /// Brokers that need not show anything.
+    /// Brokers that need not show anything, and may be down or unreachable.
     pub without: BTreeSet<i32>,
 }
 
@@ -28,17 +33,53 @@ impl Default for GoOrder {
 
 /// An order as it is kept in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(crate) struct Standing {
     #[serde(flatten)]
     pub(crate) order: GoOrder,
     /// Whether the brokers have shown that they work with the new controllers. The order is then kept only for the sake
     /// of those that were left out.
     pub(crate) proved: bool,
+    /// Brokers that were left out, and whose topic ids have not been compared with the log's since. In KRaft mode they
+    /// would set aside every replica with another id.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) uncompared: BTreeSet<i32>,
+    /// The highest broker epoch in `/brokers/ids` when the order was given. A run with a higher one has begun since.
+    #[serde(default)]
+    pub(super) newest_run: i64,
 }
 
 impl Standing {
+    /// An order that is given while these brokers are in `/brokers/ids`.
+    pub(crate) fn new(order: GoOrder, alive: &BTreeMap<NodeId, BrokerPresence>) -> Self {
+        let epochs = alive.values().filter_map(|broker| match broker.incarnation {
+            BrokerIncarnation::Znode { czxid } => Some(czxid),
+            BrokerIncarnation::Process(_) => None,
+        });
+        Self { uncompared: order.without.clone(), order, proved: false, newest_run: epochs.max().unwrap_or_default() }
+    }
+
+    /// Replaces the order in the log, or removes it if nothing is left to remember.
+    ///
+    /// # Errors
+    /// It names too many brokers, or this controller does not lead; then it may have been written all the same.
+    pub(crate) async fn write(&self, log: &KraftLog) -> Result<(), Failure> {
+        let too_long =
+            || Failure::usage("too many brokers are left out").next("leave out only those that are known to be broken");
+        let is_done = self.proved && self.order.without.is_empty() && self.uncompared.is_empty();
+        let order = if is_done { None } else { Some(self.written().ok_or_else(too_long)?) };
+        Ok(log.set_standing_order(order).await?)
+    }
+
+    /// The brokers that must not be made to prove anything: those that the order leaves out, until they are restarted.
+    /// A new run may have been repaired, and has no producer ids yet that the proof could use up.
+    pub(crate) fn left_alone(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
+        let is_restarted = |id: &NodeId| image.cluster().broker(*id).is_some_and(|it| it.epoch.0 > self.newest_run);
+        self.order.left_out().into_iter().filter(|id| !is_restarted(id)).collect()
+    }
+
     /// The order as the log keeps it; `None` if it names so many brokers that it is too long.
-    pub(crate) fn written(&self) -> Option<StandingOrder> {
+    fn written(&self) -> Option<StandingOrder> {
         StandingOrder::new(serde_json::to_string(self).ok()?)
     }
 
@@ -54,6 +95,10 @@ impl Standing {
 }
 
 impl GoOrder {
+    pub(crate) fn left_out(&self) -> BTreeSet<NodeId> {
+        self.without.iter().copied().map(NodeId).collect()
+    }
+
     pub(crate) fn within(&self) -> Duration {
         Duration::from_secs(self.within_seconds)
     }
@@ -65,16 +110,38 @@ impl GoOrder {
 
 #[cfg(test)]
 mod tests {
+    use metadata_core::id::BrokerEpoch;
+    use metadata_core::record::RegisterBrokerRecord;
+
     use super::*;
+    use crate::roll::testkit::image;
+
+    #[test]
+    fn a_broker_that_is_left_out_is_left_alone_until_it_is_restarted() {
+        let alive = [(NodeId(1), BrokerPresence::in_zookeeper(40)), (NodeId(2), BrokerPresence::in_zookeeper(50))];
+        let standing = Standing::new(GoOrder { without: [2].into(), ..GoOrder::default() }, &alive.into());
+        let is_left_alone = |epoch| {
+            let run =
+                RegisterBrokerRecord { broker_id: NodeId(2), broker_epoch: BrokerEpoch(epoch), ..Default::default() };
+            standing.left_alone(&image([run.into()])).contains(&NodeId(2))
+        };
+        assert_eq!([is_left_alone(50), is_left_alone(51)], [true, false]);
+    }
 
     #[test]
     fn an_order_is_kept_as_it_is_and_one_for_too_many_brokers_is_none() {
         let order = GoOrder { trial_seconds: Some(5), without: [3, 11].into(), ..GoOrder::default() };
-        let standing = Standing { order, proved: false };
+        let standing = Standing::new(order, &BTreeMap::new());
         let kept = standing.written().unwrap();
-        assert_eq!(kept.as_str(), r#"{"within-seconds":60,"trial-seconds":5,"without":[3,11],"proved":false}"#);
+        assert_eq!(
+            kept.as_str(),
+            concat!(
+                r#"{"within-seconds":60,"trial-seconds":5,"without":[3,11],"#,
+                r#""proved":false,"uncompared":[3,11],"newest-run":0}"#
+            )
+        );
         assert_eq!(Standing::read(&kept), Some(standing));
         let order = GoOrder { without: (0..1_000).collect(), ..GoOrder::default() };
-        assert_eq!(Standing { order, proved: false }.written(), None);
+        assert_eq!(Standing::new(order, &BTreeMap::new()).written(), None);
     }
 }

@@ -87,6 +87,8 @@ pub enum EventKind {
     BrokersWaiting,
     /// See [`Event::Rehearsed`].
     Rehearsed,
+    /// The brokers allow the claim, before or after the rehearsal, but this leader lacks the operator's `go`.
+    ReadyWithoutGo,
     /// Claimed; the copy follows.
     ClaimedToCopy,
     /// Claimed; a full sync follows.

@@ -16,7 +16,7 @@ pub use effect::{Effect, Order};
 pub use event::{Answer, Event, EventKind};
 pub use facts::{Facts, Peers};
 pub use state::State;
-pub use step::Driver;
+pub use step::{Driver, TakeoverPermit};
 pub use table::{TRANSITIONS, Transition, as_markdown, transition};
 
 #[cfg(test)]

@@ -18,6 +18,21 @@ use crate::status::Reasons;
 const FINALIZATION_ANNOUNCED: &str = "no controller has zookeeper.metadata.migration.enable any more, so the migration is \
     about to be finalized, which can't be undone; to call it off, restart one controller with the flag";
 
+/// The reason while only the operator's order is missing.
+const AWAITS_GO: &str = "the checks have passed, and nothing is taken over until you run `zk2kraft go`";
+
+/// Whether the operator allows the first claim of ZooKeeper. Once everything is copied, claims need no permit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TakeoverPermit {
+    /// Brokers run in migration mode, which is the operator's consent.
+    NotNeeded,
+    /// The operator has not run `go`, or the order was withdrawn.
+    Missing,
+    /// The order stood when this controller led in this epoch. It does not count in a later one, because another leader
+    /// may have withdrawn it in between.
+    Given(KRaftLeaderEpoch),
+}
+
 /// Everything the driver remembers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Driver {
@@ -40,6 +55,8 @@ pub struct Driver {
     pub decision: Option<Decision>,
     /// What an operator should fix although the migration goes on, a sentence each.
     pub warnings: Vec<String>,
+    /// Whether the operator allows the first claim.
+    pub permit: TakeoverPermit,
 }
 
 impl Default for Driver {
@@ -54,6 +71,7 @@ impl Default for Driver {
             attempt: 0,
             decision: None,
             warnings: Vec::new(),
+            permit: TakeoverPermit::NotNeeded,
         }
     }
 }
@@ -82,21 +100,34 @@ impl Driver {
             return Vec::new();
         }
         let event = answer.event;
-        let Some(row) = transition(self.state, self.kind_of(&event)) else { return Vec::new() };
+        let kind = self.kind_of(&event);
+        let Some(row) = transition(self.state, kind) else { return Vec::new() };
         self.state = row.next.unwrap_or(self.state);
         if row.effects.contains(&Effect::Stop) {
             self.claimed = None;
         }
-        self.remember(event);
+        match kind {
+            EventKind::ReadyWithoutGo => self.setback(Some(AWAITS_GO.to_owned().into()), None),
+            _ => self.remember(event),
+        }
         row.effects.iter().map(|effect| Order { epoch: self.epoch(), effect: *effect }).collect()
     }
 
-    /// The kind of an event, given the last decision.
+    fn may_take_over(&self) -> bool {
+        match self.permit {
+            TakeoverPermit::NotNeeded => true,
+            TakeoverPermit::Missing => false,
+            TakeoverPermit::Given(epoch) => self.epoch() == Some(epoch),
+        }
+    }
+
+    /// The kind of an event, given the last decision and the permit.
     fn kind_of(&self, event: &Event) -> EventKind {
         match event.kind() {
             EventKind::BrokersTold if self.decision == Some(Decision::DualWriteToFinalize) => {
                 EventKind::BrokersToldToFinalize
             }
+            EventKind::BrokersReady | EventKind::Rehearsed if !self.may_take_over() => EventKind::ReadyWithoutGo,
             kind => kind,
         }
     }

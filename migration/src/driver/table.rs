@@ -81,9 +81,11 @@ pub const TRANSITIONS: &[Transition] = &[
     then_later(S::WaitForControllerQuorum, On::FailedClaim),
     then_later(S::WaitForControllerQuorum, On::Deposed),
     again(S::WaitForControllerQuorum, &[Survey]),
-    // The brokers, and whether everything can be copied: nothing is claimed before both are known.
+    // The brokers, whether everything can be copied, and the operator's `go` where one is needed: nothing is claimed
+    // without all three.
     row(S::WaitForBrokers, On::BrokersReady, S::WaitForBrokers, &[Rehearse]),
     row(S::WaitForBrokers, On::BrokersWaiting, S::WaitForBrokers, &[Report, RetryLater]),
+    row(S::WaitForBrokers, On::ReadyWithoutGo, S::WaitForBrokers, &[Report, RetryLater]),
     row(S::WaitForBrokers, On::Rehearsed, S::BecomeController, &[Claim]),
     later(S::WaitForBrokers),
     then_later(S::WaitForBrokers, On::FailedClaim),

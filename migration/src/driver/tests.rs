@@ -109,6 +109,32 @@ fn a_first_migration_goes_from_an_empty_log_to_dual_write() {
     assert!(driver.claimed.is_some());
 }
 
+/// `ready()` is the verdict on an empty list of brokers.
+#[test]
+fn the_first_claim_needs_the_operators_go_in_the_present_epoch() {
+    use Effect::*;
+    let given = |epoch| TakeoverPermit::Given(KRaftLeaderEpoch(epoch));
+    let waits = &[Report, RetryLater][..];
+    for (what, at_verdict, after_rehearsal, expected) in [
+        ("no order", TakeoverPermit::Missing, TakeoverPermit::Missing, [waits, waits]),
+        ("an order under an earlier leadership", given(1), given(1), [waits, waits]),
+        ("withdrawn during the rehearsal", given(2), TakeoverPermit::Missing, [&[Rehearse], waits]),
+        ("an order that stands", given(2), given(2), [&[Rehearse], &[Claim]]),
+    ] {
+        let mut driver = Driver { permit: at_verdict, ..Driver::default() };
+        step(&mut driver, gained(2));
+        step(&mut driver, nothing_copied());
+        let first = step(&mut driver, ready());
+        driver.permit = after_rehearsal;
+        assert_eq!([first, step(&mut driver, Event::Rehearsed)], expected, "{what}");
+        let says_so = reason_of(&driver).is_some_and(|reason| reason.contains("zk2kraft go"));
+        assert_eq!(says_so, expected[1] == waits, "{what}");
+    }
+    let mut driver = Driver { permit: TakeoverPermit::Missing, ..Driver::default() };
+    step(&mut driver, gained(2));
+    assert_eq!(step(&mut driver, copied()), [Claim], "after the copy the brokers depend on the next leader");
+}
+
 #[test]
 fn a_restarted_controller_resumes_without_copying() {
     use Effect::*;
@@ -356,7 +382,9 @@ fn orders_that_answer_are_answered_wherever_they_are_given() {
                 let answers: &[EventKind] = match effect {
                     Effect::Survey => &SURVEYED,
                     Effect::BootstrapKRaft | Effect::BootstrapMigration => &[EventKind::Bootstrapped],
-                    Effect::JudgeBrokers => &[EventKind::BrokersReady, EventKind::BrokersWaiting],
+                    Effect::JudgeBrokers => {
+                        &[EventKind::BrokersReady, EventKind::BrokersWaiting, EventKind::ReadyWithoutGo]
+                    }
                     Effect::Rehearse => &[EventKind::Rehearsed, EventKind::BrokersWaiting, EventKind::FailedClaim],
                     Effect::Claim => &[
                         EventKind::ClaimedToCopy,

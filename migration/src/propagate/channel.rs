@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
+use broker_registry::ProbeResult;
 use metadata_core::error::Result;
 use metadata_core::id::{BrokerEpoch, IncarnationId, NodeId, Offset};
 use metadata_core::image::Endpoint;
@@ -65,10 +66,14 @@ pub enum Enqueued {
 /// until its queue is closed (Kafka: every 100 ms).
 #[async_trait]
 pub trait BrokerChannel: Send + Sync {
-    /// Sends each of these brokers a request that changes nothing, over the same path that will serve it. Returns once
-    /// [`Self::troubles`] lists the brokers that controller `own` could not serve; a recent result need not be checked
-    /// again. This runs before anything is claimed, so that no cluster is taken over whose brokers can't be reached.
-    async fn probe(&self, receivers: &[Receiver], own: NodeId);
+    /// Sends each of these brokers requests that change nothing, over the same path that will serve it, and returns
+    /// whether controller `own` could serve it; a recent result for the same run of a broker may be repeated. This runs
+    /// before anything is claimed, and a broker without a result prevents the claim.
+    async fn probe(&self, receivers: &[Receiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult>;
+
+    /// Makes the next [`Self::probe`] ask again every broker that has passed. A channel that repeats no results has
+    /// nothing to do.
+    fn expire_probes(&self) {}
 
     /// The brokers that don't take what is sent, found by a probe or by the requests themselves, each with the reason:
     /// half a sentence that continues "broker 1".

@@ -20,14 +20,23 @@ use crate::dual_write::{HoldRequest, SettingsTurn, TurnRequest};
 use crate::finalization::{Finalization, FinalizeOptions, not_dual_writing};
 use crate::status::Status;
 
+/// The arguments of [`MigrationHandle::go`].
+#[derive(Debug, Clone)]
+pub(super) struct TakeoverOrder {
+    pub(super) epoch: KRaftLeaderEpoch,
+    pub(super) left_out: BTreeSet<NodeId>,
+}
+
 /// A request to the runner.
 pub(super) enum Word {
     /// Pause dual-write.
     Hold(HoldRequest),
     /// Take the brokers over.
-    Go,
+    Go(TakeoverOrder),
     /// Take `Go` back if it is not too late; the answer is the driver's state.
     NotNow(oneshot::Sender<State>),
+    /// Probe the brokers again; the answer comes once the status no longer has the old results.
+    ProbeAgain(oneshot::Sender<()>),
     /// Claim again, and make ZooKeeper equal to the log.
     Mend,
     /// Finalize.
@@ -124,15 +133,28 @@ impl MigrationHandle {
         state.await.map_err(|_| stopped())
     }
 
-    /// Allows brokers without migration settings to be taken over, as soon as nothing else prevents it. This lasts as
-    /// long as this controller runs; another one that becomes leader needs the call too. Without such brokers it
-    /// changes nothing.
+    /// Allows brokers without migration settings to be taken over, as soon as nothing else prevents it, while this
+    /// controller leads in `epoch`. Every later leadership needs the call again, also one of this controller. The claim
+    /// does not wait for the brokers in `left_out` if they are missing or can't be reached. Without
+    /// [`among_brokers`](super::MigrationOptions::among_brokers) the call changes nothing.
     ///
     /// # Errors
     /// `Unavailable`: the migration has been stopped.
-    pub async fn go(&self) -> Result<()> {
+    pub async fn go(&self, epoch: KRaftLeaderEpoch, left_out: BTreeSet<NodeId>) -> Result<()> {
         let stopped = |_| Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
-        self.words.send(Word::Go).await.map_err(stopped)
+        self.words.send(Word::Go(TakeoverOrder { epoch, left_out })).await.map_err(stopped)
+    }
+
+    /// Has the brokers probed again before the claim, as [`Self::go`] does. When this returns, the status counts them
+    /// as not probed, until there are new results.
+    ///
+    /// # Errors
+    /// `Unavailable`: the migration has been stopped.
+    pub async fn probe_again(&self) -> Result<()> {
+        let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
+        let (answer, done) = oneshot::channel();
+        self.words.send(Word::ProbeAgain(answer)).await.map_err(|_| stopped())?;
+        done.await.map_err(|_| stopped())
     }
 
     /// Makes ZooKeeper equal to the log, whatever others have written there: ZooKeeper is claimed again, and every

@@ -32,13 +32,13 @@ pub use self::handle::{Held, MigrationHandle};
 pub use self::options::{MigrationOptions, RetryPolicy};
 pub use self::order::PRODUCER_IDS_LEFT_OUT;
 
-use self::handle::Word;
+use self::handle::{TakeoverOrder, Word};
 use self::order::{Claim, Shared, Work};
 use self::registry::{Registering, Registry, registered};
 use self::telling::{Telling, told};
 use self::watched::{Voters, Watched, next_brokers, next_voters};
 use crate::authority::Authority;
-use crate::driver::{Answer, Decision, Driver, Effect, Event, MarkerFinding, Order, PeerFlags, State};
+use crate::driver::{Answer, Decision, Driver, Effect, Event, MarkerFinding, Order, PeerFlags, State, TakeoverPermit};
 use crate::dual_write::{Acknowledged, DualWriteProgress, FinalizeRequest, Request};
 use crate::finalization::{Finalization, FinalizeOptions, blockers, not_dual_writing};
 use crate::ports::Ports;
@@ -152,6 +152,7 @@ impl Migration {
             )
         });
         let (telling, tells) = telling.unzip();
+        let permit = if options.among_brokers.is_empty() { TakeoverPermit::NotNeeded } else { TakeoverPermit::Missing };
         let migration = Self {
             shared: Shared {
                 log: ports.log,
@@ -169,7 +170,7 @@ impl Migration {
                 mends: Arc::clone(&handle.mends),
             },
             options,
-            driver: Driver::default(),
+            driver: Driver { permit, ..Driver::default() },
             authority: Authority::default(),
             claim: Claim::default(),
             presence: Presence::new(),
@@ -514,12 +515,19 @@ impl Migration {
 
     fn hear(&mut self, word: Word) -> Option<Answer> {
         match word {
-            Word::Go => {
-                self.shared.registry.go();
-                return self.brokers_look_otherwise(true);
+            Word::Go(order) => {
+                self.set_order(Some(order));
+                return self.probe_again();
+            }
+            Word::ProbeAgain(answer) => {
+                let retry = self.probe_again();
+                self.publish();
+                // The caller may be gone.
+                let _ = answer.send(());
+                return retry;
             }
             Word::NotNow(answer) => {
-                self.shared.registry.wait_for_go();
+                self.set_order(None);
                 // The caller may be gone.
                 let _ = answer.send(self.driver.state);
                 return self.brokers_look_otherwise(true);
@@ -536,6 +544,24 @@ impl Migration {
             }
         }
         None
+    }
+
+    /// An operator decides now, so results from up to a minute ago must not count.
+    fn probe_again(&mut self) -> Option<Answer> {
+        if let Some((channel, _)) = &self.shared.channel {
+            channel.expire_probes();
+        }
+        self.shared.registry.expire_probes();
+        self.brokers_look_otherwise(true)
+    }
+
+    /// Takes the operator's `go`, or that it was withdrawn.
+    fn set_order(&mut self, order: Option<TakeoverOrder>) {
+        if self.driver.permit != TakeoverPermit::NotNeeded {
+            self.driver.permit =
+                order.as_ref().map_or(TakeoverPermit::Missing, |order| TakeoverPermit::Given(order.epoch));
+            self.shared.registry.set_order(order);
+        }
     }
 
     fn ask_to_finalize(&self, epoch: Option<KRaftLeaderEpoch>) -> Option<Finalizing> {

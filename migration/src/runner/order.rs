@@ -203,27 +203,20 @@ impl Shared {
     async fn judge(&self, leadership: KraftLeadership) -> Result<Event> {
         let present = Watched::present(self.registry.brokers.subscribe(), "/brokers/ids").await?;
         self.registry.assigned(self.assigned_replicas.assigned_replicas().await?);
-        let image = self.log.image();
-        let untried = self.registry.assess_untried(&image, Some(&present)).verdict;
-        if let (Readiness::Ready { served: 1.., .. }, Some((channel, listener))) = (untried, &self.channel) {
+        if let Some((channel, listener)) = &self.channel {
+            let image = self.log.image();
             let receivers = in_zookeeper_mode(&image, listener).map(|(receiver, _)| receiver);
             let receivers: Vec<_> = receivers.filter(|receiver| present.contains_key(&receiver.id)).collect();
-            channel.probe(&receivers, leadership.id).await;
+            self.registry.record_probes(&receivers, channel.probe(&receivers, leadership.id).await);
         }
-        Ok(Event::BrokersJudged(self.registry.assess(&image, Some(&present)).verdict))
+        // Brokers may have come or gone during the probe.
+        let present = Watched::present(self.registry.brokers.subscribe(), "/brokers/ids").await?;
+        Ok(Event::BrokersJudged(self.registry.assess(&self.log.image(), Some(&present)).verdict))
     }
 
     /// The order to claim.
     pub(super) fn claim(self, leadership: KraftLeadership) -> Work {
         Box::pin(async move {
-            // The permission may have been withdrawn since the brokers were judged. Once everything is copied, only a
-            // rollback leads back.
-            let image = self.log.image();
-            if image.zk_migration_state() != ZkMigrationState::Migration && self.registry.waits_for_go(&image) {
-                let error =
-                    Error::not_applied(ErrorKind::Unavailable, "the permission to take over the brokers was withdrawn");
-                return (Event::Failed(error), Claim::default());
-            }
             match self.claim_zookeeper(leadership).await {
                 Ok((claimed, claim)) => (Event::Claimed(claimed), claim),
                 Err(error) => (Event::Failed(error), Claim::default()),

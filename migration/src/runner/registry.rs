@@ -1,25 +1,27 @@
 //! The broker side of the runner: which brokers there are, their state, and the registrar that writes it into the log.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use broker_registry::{
-    Assessment, BrokerSessions, ClusterView, Presence, RegisterBy, RegistrySettings, Service, assess, has_run_ended,
+    Assessment, BrokerSessions, ClusterView, Presence, ProbeResult, RegisterBy, RegistrySettings, Service, assess,
+    has_run_ended,
 };
 use futures::future::BoxFuture;
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::error::{Error, Result};
-use metadata_core::id::NodeId;
+use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::KraftLeadership;
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use tokio::sync::watch;
 
+use super::handle::TakeoverOrder;
 use super::options::MigrationOptions;
 use super::watched::{Brokers, Voters, Watched};
 use crate::driver::{Decision, Driver, LogFinding};
+use crate::propagate::Receiver;
 use crate::registrar::{Registrar, RegistrarInputs, RegistrarReport};
 
 /// The brokers, for the loop and for the orders. Clones share their state.
@@ -35,10 +37,10 @@ pub(super) struct Registry {
     /// Replicas by broker id, as of the last look at ZooKeeper's assignments.
     assigned: Arc<watch::Sender<BTreeMap<NodeId, u64>>>,
     service: Service,
-    /// Whether brokers are taken over that run without migration settings.
-    takes_over: bool,
-    /// Whether brokers that could be taken over wait for the operator's go.
-    awaits_go: Arc<AtomicBool>,
+    /// Whether there is a channel, which probes brokers before the claim.
+    has_channel: bool,
+    /// The operator's `go`, while it stands.
+    order: Arc<watch::Sender<Option<TakeoverOrder>>>,
     /// Brokers that don't take what they are sent.
     troubles: watch::Receiver<BTreeMap<NodeId, String>>,
 }
@@ -49,6 +51,8 @@ struct Led {
     leadership: KraftLeadership,
     /// The brokers' requests, reported by the controller that embeds the migration.
     sessions: watch::Sender<BrokerSessions>,
+    /// The last probe of each broker, and the run that it concerns.
+    probes: BTreeMap<NodeId, (IncarnationId, ProbeResult)>,
 }
 
 impl Registry {
@@ -75,8 +79,8 @@ impl Registry {
             present: Arc::new(watch::Sender::new(None)),
             assigned: Arc::default(),
             service: options.service,
-            takes_over: !options.among_brokers.is_empty(),
-            awaits_go: Arc::new(AtomicBool::new(!options.among_brokers.is_empty())),
+            has_channel: troubles.is_some(),
+            order: Arc::default(),
             troubles: troubles.unwrap_or_else(|| watch::channel(BTreeMap::new()).1),
         }
     }
@@ -92,7 +96,11 @@ impl Registry {
         if led.as_ref().map(|led| led.leadership) == leadership {
             return false;
         }
-        *led = leadership.map(|leadership| Led { leadership, sessions: watch::Sender::new(BrokerSessions::new()) });
+        *led = leadership.map(|leadership| Led {
+            leadership,
+            sessions: watch::Sender::new(BrokerSessions::new()),
+            probes: BTreeMap::new(),
+        });
         true
     }
 
@@ -168,44 +176,56 @@ impl Registry {
         self.assigned.send_replace(assigned);
     }
 
+    /// Takes the results of a probe of these brokers.
+    pub(super) fn record_probes(&self, receivers: &[Receiver], mut results: BTreeMap<NodeId, ProbeResult>) {
+        if let Some(led) = self.led.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
+            led.probes
+                .extend(receivers.iter().filter_map(|it| Some((it.id, (it.incarnation_id, results.remove(&it.id)?)))));
+        }
+    }
+
+    /// Forgets every result that could let the claim go on.
+    pub(super) fn expire_probes(&self) {
+        if let Some(led) = self.led.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
+            led.probes.retain(|_, (_, result)| matches!(result, ProbeResult::Failed(_)));
+        }
+    }
+
+    /// Takes the operator's `go`, or that it was withdrawn.
+    pub(super) fn set_order(&self, order: Option<TakeoverOrder>) {
+        self.order.send_replace(order);
+    }
+
     /// Judges the brokers by everything that is known.
     pub(super) fn assess(
         &self,
         image: &MetadataImage,
         watched: Option<&BTreeMap<NodeId, BrokerPresence>>,
     ) -> Assessment {
-        let assessment = self.assess_untried(image, watched).with_untold(&self.troubles.borrow());
-        // Another leader may have taken the brokers over, in which case this one never got the operator's go.
-        let is_over =
-            matches!(image.zk_migration_state(), ZkMigrationState::Migration | ZkMigrationState::PostMigration);
-        if self.awaits_go.load(Ordering::Relaxed) && !is_over { assessment.awaiting_go() } else { assessment }
+        let assessment = {
+            let (sessions, settings) = (self.sessions(), self.settings.borrow());
+            let sessions = sessions.borrow();
+            let view = ClusterView { image, watched, sessions: &sessions, settings: &settings };
+            assess(&view, &self.assigned.borrow(), self.service)
+        };
+        if !self.has_channel || image.zk_migration_state() != ZkMigrationState::PreMigration {
+            return assessment.with_untold(&self.troubles.borrow());
+        }
+        let (probes, left_out) = self.probes_and_left_out(image);
+        assessment.with_probes(&probes).leaving_out(&left_out)
     }
 
-    /// Permits taking the brokers over.
-    pub(super) fn go(&self) {
-        self.awaits_go.store(false, Ordering::Relaxed);
-    }
-
-    /// Withdraws the permission, if brokers without migration settings are taken over.
-    pub(super) fn wait_for_go(&self) {
-        self.awaits_go.store(self.takes_over, Ordering::Relaxed);
-    }
-
-    /// Whether there are brokers that could be taken over, but wait for the operator's go.
-    pub(super) fn waits_for_go(&self, image: &MetadataImage) -> bool {
-        self.assess_now(image).is_some_and(|assessment| assessment.awaits_go())
-    }
-
-    /// The same, regardless of whether they take what they are sent, and of the operator's go.
-    pub(super) fn assess_untried(
-        &self,
-        image: &MetadataImage,
-        watched: Option<&BTreeMap<NodeId, BrokerPresence>>,
-    ) -> Assessment {
-        let (sessions, settings) = (self.sessions(), self.settings.borrow());
-        let sessions = sessions.borrow();
-        let view = ClusterView { image, watched, sessions: &sessions, settings: &settings };
-        assess(&view, &self.assigned.borrow(), self.service)
+    /// The probes of the runs that the log has, and the brokers that are left out, under the present leadership.
+    fn probes_and_left_out(&self, image: &MetadataImage) -> (BTreeMap<NodeId, ProbeResult>, BTreeSet<NodeId>) {
+        let led = self.led.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(led) = led.as_ref() else { return Default::default() };
+        let is_registered = |id, run| image.cluster().broker(id).is_some_and(|it| it.incarnation_id == run);
+        let probes = led.probes.iter().filter(|(id, (run, _))| is_registered(**id, *run));
+        let order = self.order.borrow().clone().filter(|order| order.epoch == led.leadership.epoch);
+        (
+            probes.map(|(id, (_, result))| (*id, result.clone())).collect(),
+            order.map(|order| order.left_out).unwrap_or_default(),
+        )
     }
 
     /// As [`Self::assess`], with the brokers that are present now; `None` while they are unknown.

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
+use broker_registry::ProbeResult;
 use broker_registry::Service;
 use metadata_core::brokers::{AssignedReplicas, BrokerIds, BrokerPresence};
 use metadata_core::contract::{MemLog, MemStore, Workload};
@@ -106,11 +107,11 @@ pub(crate) struct Channel {
 
 #[async_trait]
 impl BrokerChannel for Channel {
-    async fn probe(&self, receivers: &[Receiver], own: NodeId) {
+    async fn probe(&self, receivers: &[Receiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
         assert_eq!(own, CONTROLLER);
-        let mut troubles = self.deaf.lock().expect("no panic").clone();
-        troubles.retain(|id, _| receivers.iter().any(|receiver| receiver.id == *id));
-        self.troubles.send_if_modified(|now| std::mem::replace(now, troubles.clone()) != troubles);
+        let deaf = self.deaf.lock().expect("no panic");
+        let result = |id| deaf.get(&id).cloned().map_or(ProbeResult::Passed, ProbeResult::Unreachable);
+        receivers.iter().map(|receiver| (receiver.id, result(receiver.id))).collect()
     }
 
     fn troubles(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {

@@ -145,7 +145,9 @@ impl Cluster {
 
 #[async_trait]
 impl BrokerChannel for Cluster {
-    async fn probe(&self, _: &[Receiver], _: NodeId) {}
+    async fn probe(&self, _: &[Receiver], _: NodeId) -> BTreeMap<NodeId, broker_registry::ProbeResult> {
+        BTreeMap::new()
+    }
 
     fn troubles(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
         watch::channel(BTreeMap::new()).1

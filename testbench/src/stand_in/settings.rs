@@ -16,11 +16,12 @@ const BROKER: i8 = 4;
 
 /// The settings of a Kafka 3.9 broker without migration settings, all defaults except for the first. Settings without a
 /// value are described as well (`ConfigHelper`).
-const SETTINGS: [(&str, Option<&str>); 7] = [
+const SETTINGS: [(&str, Option<&str>); 8] = [
     ("inter.broker.protocol.version", Some("3.9-IV0")),
     ("control.plane.listener.name", None),
     ("inter.broker.listener.name", None),
     ("log.message.format.version", Some("3.0-IV1")),
+    ("min.insync.replicas", Some("1")),
     ("sasl.mechanism.inter.broker.protocol", Some("GSSAPI")),
     ("security.inter.broker.protocol", Some("PLAINTEXT")),
     ("zookeeper.metadata.migration.enable", Some("false")),

@@ -14,13 +14,15 @@ use kafka_protocol::messages::ApiKey::{
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
+use serde_json::json;
+use store_zk::client::ZkOp;
 use testbench::kafka::KafkaConnection;
 use testbench::stand_in::Fault;
 use testbench::stand_in::How::{self, Feigned, Ignored, Refused};
 use tokio::time::sleep;
 
 use super::harness::Ended;
-use super::old_cluster::OldCluster;
+use super::old_cluster::{OldCluster, until};
 
 /// The broker that misbehaves.
 const FAULTY: i32 = 2;
@@ -160,5 +162,28 @@ async fn a_broker_that_is_left_out_by_name_need_not_do_its_part() {
     old.brokers.set_fault(FAULTY, Some(Fault { request: AlterPartition, how: Ignored }));
     let _controller = old.controller().await;
     let faulty = FAULTY.to_string();
-    old.cluster.get("go", &["--without-broker", &faulty]).await;
+    let report = old.cluster.get("go", &["--without-broker", &faulty]).await;
+    assert_eq!((&report["brokers"], &report["left_out"]), (&json!([1, 3]), &json!([FAULTY])));
+    assert_ne!(old.brokers.asks_at(FAULTY, AllocateProducerIds).as_ref(), Some(&old.controller_at), "it is left alone");
+}
+
+#[tokio::test]
+async fn a_broker_that_is_down_blocks_go_unless_it_is_named_and_is_then_not_started_in_kraft_mode() {
+    let old = OldCluster::start(5, 0).await;
+    let controller = old.controller().await;
+    old.cluster.get("go", &["--dry-run"]).await;
+    let gone = ZkOp::delete(format!("/brokers/ids/{FAULTY}"), None);
+    old.cluster.session().await.multi(vec![gone]).await.unwrap();
+    until("the broker is missed", async || old.cluster.get("status", &[]).await["modes"]["fenced"] == json!([FAULTY]))
+        .await;
+    let refused = old.cluster.ask("go", &["--dry-run"]).await;
+    assert!(refused.code == Some(3) && refused.stdout.contains("is not in /brokers/ids"), "{refused:#?}");
+
+    let without = ["--without-broker", &FAULTY.to_string()];
+    old.cluster.get("go", &[&without[..], &["--dry-run"]].concat()).await;
+    old.cluster.get("go", &without).await;
+    controller.kill().await;
+    let _next_leader = old.controller_that(|status| status["driver_state"] == "DUAL_WRITE").await;
+    let refused = old.cluster.ask("next", &["--despite-partitions"]).await;
+    assert!(refused.code == Some(3) && refused.stdout.contains("were never compared"), "{refused:#?}");
 }

@@ -17,8 +17,9 @@ pub(crate) fn no_such_broker(id: i32, roll: &RollReport) -> Failure {
 /// What is still missing; empty once `broker` is back in KRaft mode and everything is in sync.
 ///
 /// # Errors
-/// There is no such broker.
+/// There is no such broker, or a restarted one has lost messages.
 pub(crate) fn missing(roll: &RollReport, broker: i32) -> Result<Vec<String>, Failure> {
+    roll.check_nothing_lost()?;
     let of_itself = match roll.standing(broker) {
         Standing::Unknown => return Err(no_such_broker(broker, roll)),
         Standing::InKraftMode => None,
@@ -28,6 +29,16 @@ pub(crate) fn missing(roll: &RollReport, broker: i32) -> Result<Vec<String>, Fai
     };
     let of_itself = of_itself.map(|what| format!("broker {broker} {what}"));
     Ok(of_itself.into_iter().chain(roll.waiting_for.iter().cloned()).collect())
+}
+
+/// A warning if it is not known whether a restarted broker still has the messages that only it had.
+pub(crate) fn unmeasured(roll: &RollReport, broker: i32) -> Option<String> {
+    roll.unmeasured.contains(&broker).then(|| {
+        format!(
+            "WARNING: broker {broker} has partitions without another in-sync replica, and the active controller does \
+             not know their end offsets from before the restart: check them with kafka-get-offsets"
+        )
+    })
 }
 
 #[cfg(test)]
@@ -55,6 +66,8 @@ mod tests {
             let told = missing(&roll, broker).map(|reasons| reasons.join("; "));
             assert_eq!(told.as_deref().map_err(Failure::exit), expected, "{broker}");
         }
+        let emptied = RollReport { lost: vec!["broker 0 has lost messages".to_owned()], ..roll.clone() };
+        assert_eq!(missing(&emptied, 0).unwrap_err().exit(), Exit::Blocked);
         let lags = RollReport { waiting_for: vec!["t-0 lags".to_owned()], ..roll };
         assert_eq!(missing(&lags, 0).unwrap(), ["t-0 lags"]);
     }

@@ -35,7 +35,7 @@ use self::step::{Step, next_step};
 use self::waits::Waits;
 use crate::cli::{Interrupt, Shell};
 use crate::fleet::{Controllers, ControllersArgs};
-use crate::restart::back::{missing, no_such_broker};
+use crate::restart::back::{missing, no_such_broker, unmeasured};
 use crate::restart::checks::not_started;
 use crate::restart::disks::Disks;
 use crate::restart::prepare::{Checks, Prepared, prepare};
@@ -119,9 +119,13 @@ impl<'a> Roll<'a> {
     /// of them are listed.
     pub(crate) async fn check(&mut self) -> Result<usize, Failure> {
         let roll = self.look().await?;
+        // This accepts what was lost before this run, and not what its own restarts may lose.
+        self.order.question.despite_loss = false;
         if let Some(unknown) = self.order.question.among.iter().find(|id| !roll.known().contains(id)) {
             return Err(no_such_broker(*unknown, &roll));
         }
+        roll.check_nothing_lost()?;
+        roll.check_compared(|id| self.order.question.is_about(id))?;
         let remaining: Vec<i32> =
             roll.remaining.iter().copied().filter(|id| self.order.question.is_about(*id)).collect();
         if remaining.is_empty() {
@@ -208,6 +212,9 @@ impl<'a> Roll<'a> {
                             self.shell.say_with_time(
                                 "their listeners were not compared with before, because another controller leads now",
                             );
+                        }
+                        for warning in ids.iter().filter_map(|id| unmeasured(&roll, *id)) {
+                            self.shell.say_with_time(warning);
                         }
                         rolled.restarted.extend(ids);
                         waits = Waits::begin(Instant::now());
@@ -395,7 +402,7 @@ fn interrupted(roll: &RollReport) -> Failure {
     match roll.away.is_empty() {
         true => failure.next("run the same command again to go on; the cluster can stay like this for days"),
         false => failure
-            .why(format!("{} down", are(&roll.away)))
+            .why(format!("{} missing", are(&roll.away)))
             .next("run the same command again: it first starts the brokers that are down"),
     }
 }

@@ -26,7 +26,7 @@ pub(crate) enum Step {
 /// interrupt it waits for them, unless another broker is down, without which they can't get in sync.
 ///
 /// # Errors
-/// One of them is unknown.
+/// One of them is unknown, a restart has lost messages, or several brokers have vanished.
 pub(crate) fn next_step(
     roll: &RollReport,
     meant: &RollQuestion,
@@ -34,12 +34,17 @@ pub(crate) fn next_step(
     is_interrupted: bool,
 ) -> Result<Step, Failure> {
     let among = |ids: &[i32]| -> BTreeSet<i32> { ids.iter().copied().filter(|id| meant.is_about(*id)).collect() };
-    // A broker that is down can be started at any time, because that takes no replica offline. One may be down because
-    // an earlier roll was interrupted.
-    let down = &among(&roll.away) - restarted;
-    if is_interrupted && (restarted.is_empty() || !down.is_empty()) {
+    let away = &among(&roll.away) - restarted;
+    if is_interrupted && (restarted.is_empty() || !away.is_empty()) {
         return Ok(Step::Stop);
     }
+    roll.check_nothing_lost()?;
+    roll.check_none_vanished(restarted, meant.at_once)?;
+    // A broker that is down can be started while partitions lack replicas, because that takes none offline. One may be
+    // down because an earlier roll was interrupted.
+    let room =
+        meant.at_once.max(1).saturating_sub(restarted.iter().filter(|id| !roll.in_kraft_mode.contains(id)).count());
+    let down: BTreeSet<i32> = away.iter().copied().filter(|id| roll.check_start(*id).is_ok()).take(room).collect();
     if !down.is_empty() {
         return Ok(Step::Restart(down));
     }
@@ -48,6 +53,7 @@ pub(crate) fn next_step(
         reasons.extend(missing(roll, *id)?);
     }
     reasons.extend(roll.waiting_for.iter().cloned());
+    reasons.extend(away.iter().filter_map(|id| Some(roll.check_start(*id).err()?.what().to_owned())));
     let remaining = among(&roll.remaining);
     if remaining.is_empty() {
         reasons.extend(among(&roll.not_registered).iter().map(|id| format!("broker {id} {NOT_REGISTERED}")));
@@ -85,6 +91,7 @@ mod tests {
         };
         let lags = |away: &[i32]| RollReport {
             away: away.to_vec(),
+            down: away.to_vec(),
             together: vec![],
             waiting_for: vec!["t-0 lags".to_owned()],
             ..calm.clone()
@@ -93,8 +100,10 @@ mod tests {
         let odd = RollReport { not_registered: vec![5], ..only(&[]) };
         let wait = |reasons: &[&str]| Wait(reasons.iter().map(|&it| it.to_owned()).collect());
         let old_file = "broker 1 runs in ZooKeeper mode: was it started with its old file?";
+        let cut_off = RollReport { down: vec![], ..lags(&[2]) };
+        let left_out = RollReport { uncompared: vec![2], ..lags(&[2]) };
         type Row<'a> = (&'a str, &'a RollReport, &'a [i32], &'a [i32], Step);
-        let rows: [Row<'_>; 13] = [
+        let rows: [Row<'_>; 16] = [
             ("those that may go together", &calm, &[], &[], Restart(ids(&[1, 3]))),
             ("only those that are meant", &calm, &[3, 4], &[], Restart(ids(&[3]))),
             ("one that is done", &calm, &[0], &[], Done),
@@ -102,7 +111,28 @@ mod tests {
             ("one was started as it was", &calm, &[], &[1], wait(&[old_file])),
             ("something lags", &lags(&[]), &[], &[], wait(&["t-0 lags"])),
             ("one is down after an interrupted restart", &lags(&[2]), &[], &[], Restart(ids(&[2]))),
-            ("one crashes while another restarts", &lags(&[1, 2]), &[], &[1], Restart(ids(&[2]))),
+            (
+                "one crashes while another restarts",
+                &lags(&[1, 2]),
+                &[],
+                &[1],
+                wait(&["broker 1 has not registered in KRaft mode", "t-0 lags"]),
+            ),
+            ("and that one has registered", &lags(&[2]), &[], &[0], Restart(ids(&[2]))),
+            (
+                "one has only lost its znode",
+                &cut_off,
+                &[],
+                &[],
+                wait(&["broker 2 has left /brokers/ids, but may still be running", "t-0 lags"]),
+            ),
+            (
+                "one was never asked",
+                &left_out,
+                &[],
+                &[],
+                wait(&["a broker can't be started in KRaft mode yet", "t-0 lags"]),
+            ),
             (
                 "the restarted one is not back",
                 &lags(&[2]),
@@ -125,6 +155,8 @@ mod tests {
             let meant = RollQuestion { among: ids(among), ..RollQuestion::default() };
             assert_eq!(next_step(roll, &meant, &ids(restarted), false).unwrap(), expected, "{what}");
         }
+        let stopped = next_step(&lags(&[1, 2]), &RollQuestion::default(), &ids(&[]), false).unwrap_err();
+        assert_eq!(stopped.reasons(), ["brokers 1, 2 are missing"]);
         let interrupted = |roll, restarted| next_step(roll, &RollQuestion::default(), &ids(restarted), true).unwrap();
         let (one_is_away, two_are_away) = (lags(&[1]), lags(&[1, 2]));
         assert_eq!(interrupted(&calm, &[]), Step::Stop);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use controller::control::Request;
 use controller::failure::Exit;
+use controller::words::counted;
 use controller::{GoOrder, GoReport, HealthReport};
 use tokio::time::{Instant, sleep};
 
@@ -23,7 +24,8 @@ pub struct Args {
     /// Only try it: take over, stay this long, then give the brokers their own controller back
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(..=86_400))]
     trial: Option<u64>,
-    /// A broker that is known to be broken, and need not work with the new controllers; can be given several times
+    /// A broker that is down or known to be broken, and need not work with the new controllers; can be given several
+    /// times
     #[arg(long, value_name = "ID")]
     without_broker: Vec<i32>,
     /// Check the brokers and read all metadata, show what would be done, and write nothing
@@ -34,7 +36,7 @@ pub struct Args {
 pub(crate) async fn run(args: Args, _shell: &Shell) -> VerbResult {
     let Args { controllers, within, trial, without_broker, dry_run } = args;
     let order = GoOrder { within_seconds: within, trial_seconds: trial, without: without_broker.into_iter().collect() };
-    let request = if dry_run { Request::CheckGo } else { Request::Go { order } };
+    let request = if dry_run { Request::CheckGo { without: order.without } } else { Request::Go { order } };
     let mut leader = match controllers.leader().await {
         // An election may be under way.
         Err(none) if none.exit() == Exit::Blocked => next_leader(&controllers, None).await.ok_or(none)?,
@@ -57,33 +59,54 @@ pub(crate) async fn run(args: Args, _shell: &Shell) -> VerbResult {
 }
 
 fn foretold(report: &GoReport, within: u64) -> Outcome {
-    let count = report.brokers.len();
+    let ready = match report.brokers.len() {
+        0 => "no broker was checked".to_owned(),
+        count => format!("{} passed the checks", counted(count, "broker")),
+    };
     let outcome = Outcome::done()
-        .say(format!(
-            "{count} brokers are ready, and all metadata can be copied. Without --dry-run the controllers will"
-        ))
+        .say(format!("{ready}, and all metadata can be copied. Without --dry-run the controllers will"))
         .say("  1. take the controller role in ZooKeeper from the broker that has it,")
         .say("  2. copy the metadata into their log, and from then on write every change to both,")
         .say(format!("  3. give the role back, unless every broker shows within {within} s that it works with them."));
     let listeners = report.without_controller.iter().map(|listener| {
         format!("clients at {listener} won't be able to create or delete topics until a broker runs in KRaft mode: see --client-listener of `migrate`")
     });
-    let warnings = report.out_of_step.iter().cloned().chain(listeners);
+    let warnings = report.out_of_step.iter().cloned().chain(left_out(report)).chain(listeners);
     warnings.fold(outcome, |outcome, why| outcome.say(format!("WARNING: {why}"))).say("Nothing was written.")
 }
 
+/// A warning for each broker that has proved nothing.
+fn left_out(report: &GoReport) -> impl Iterator<Item = String> {
+    report
+        .left_out
+        .iter()
+        .map(|id| format!("broker {id} is left out: it is not known whether it works with the new controllers"))
+}
+
+/// The brokers that have shown that they work with the new controllers, as the subject of a sentence.
+fn proved(report: &GoReport) -> String {
+    match report.brokers.len() {
+        0 => "no broker".to_owned(),
+        count if count > 1 && report.left_out.is_empty() => format!("all {count} brokers"),
+        count => counted(count, "broker"),
+    }
+}
+
 fn told(report: &GoReport, trial: Option<u64>) -> Outcome {
-    let count = report.brokers.len();
+    let proved = proved(report);
+    let warnings = left_out(report).map(|why| format!("WARNING: {why}"));
     if let Some(seconds) = trial {
         let controller = report.given_back_to.map_or_else(String::new, |id| format!(": broker {id} is the controller"));
-        return Outcome::done()
-            .say(format!("all {count} brokers worked with the new controllers for {seconds} s"))
+        let outcome = Outcome::done().say(format!("{proved} worked with the new controllers for {seconds} s"));
+        return warnings.fold(outcome, Outcome::say)
             .say(format!("They have their own controller again{controller}. To take them over for good, start the controllers again with the same command, then run `zk2kraft go` without --trial."));
     }
-    let outcome = Outcome::done()
-        .say(format!(
-            "DUAL_WRITE: all {count} brokers work with the new controllers, and every change goes to ZooKeeper as well"
-        ))
+    let work = if report.brokers.len() > 1 { "work" } else { "works" };
+    let outcome = Outcome::done().say(format!(
+        "DUAL_WRITE: {proved} {work} with the new controllers, and every change goes to ZooKeeper as well"
+    ));
+    let outcome = warnings
+        .fold(outcome, Outcome::say)
         .say("Restart each broker once, into KRaft mode: `zk2kraft roll` does it for all of them.");
     let outcome = report.out_of_step.iter().fold(outcome, |outcome, why| outcome.say(format!("WARNING: {why}")));
     match report.without_controller.iter().map(String::as_str).collect::<Vec<_>>().join(", ") {

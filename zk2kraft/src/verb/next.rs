@@ -1,5 +1,6 @@
 //! `zk2kraft next`: shows which broker can be restarted into KRaft mode now, and writes its new configuration.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use controller::audit::operator;
@@ -39,6 +40,9 @@ pub struct Args {
     /// Go on even if the listeners of a restarted broker no longer answer as before
     #[arg(long)]
     despite_listeners: bool,
+    /// Go on even if a restarted broker has lost messages of which it had the only in-sync replica
+    #[arg(long)]
+    despite_loss: bool,
 }
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
@@ -50,6 +54,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         among: asked_for.iter().map(|(id, _)| id.0).collect(),
         despite_partitions: args.despite_partitions,
         despite_listeners: args.despite_listeners,
+        despite_loss: args.despite_loss,
         ..RollQuestion::default()
     };
     let roll: RollReport = leader.ask(&Request::Roll(question.clone())).await?;
@@ -85,7 +90,8 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
 enum Choice {
     /// This broker can be restarted into KRaft mode.
     Restart(NodeId),
-    /// This broker is down. It can be started in KRaft mode at any time, because that takes no replica offline.
+    /// This broker is down. It can be started in KRaft mode while others are missing, because that takes no replica
+    /// offline.
     Start(NodeId),
     /// Nothing to do: the named broker already runs in KRaft mode.
     InKraftMode(NodeId),
@@ -99,11 +105,13 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<Choice, Failur
         let reasons = ids.iter().map(|id| format!("broker {id} {NOT_REGISTERED}"));
         blocked().whys(reasons).next("see `status` for the reason")
     };
+    roll.check_nothing_lost()?;
+    roll.check_none_vanished(&BTreeSet::new(), 1)?;
     match asked_for.map(|id| (id, roll.standing(id.0))) {
         Some((id, Standing::Unknown)) => return Err(no_such_broker(id.0, roll)),
         Some((id, Standing::NotRegistered)) => return Err(not_registered(&[id.0])),
         Some((id, Standing::InKraftMode)) => return Ok(Choice::InKraftMode(id)),
-        Some((id, Standing::Away)) => return Ok(Choice::Start(id)),
+        Some((id, Standing::Away)) => return roll.check_start(id.0).map(|()| Choice::Start(id)),
         Some((_, Standing::InZooKeeperMode)) => {}
         None if !roll.remaining.is_empty() => {}
         None if !roll.not_registered.is_empty() => return Err(not_registered(&roll.not_registered)),
@@ -111,6 +119,7 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<Choice, Failur
         None if !roll.waiting_for.is_empty() => {}
         None => return Ok(Choice::AllInKraftMode),
     }
+    roll.check_compared(|_| true)?;
     if !roll.waiting_for.is_empty() {
         let failure = blocked()
             .whys(roll.waiting_for.clone())
@@ -184,7 +193,10 @@ mod tests {
         use Choice::{AllInKraftMode, InKraftMode, Restart, Start};
         let (all, none) = (roll(&[1, 2], &[1, 2], &[]), roll(&[], &[], &[]));
         let (alone, busy) = (roll(&[1, 2], &[2], &[]), roll(&[1, 2], &[], &["broker 0 is not back"]));
-        let stopped = RollReport { away: vec![1], ..roll(&[1, 2], &[], &["broker 1 is not back"]) };
+        let stopped = RollReport { away: vec![1], down: vec![1], ..roll(&[1, 2], &[], &["broker 1 is not back"]) };
+        let cut_off = RollReport { down: vec![], ..stopped.clone() };
+        let left_out = RollReport { uncompared: vec![1], ..stopped.clone() };
+        let emptied = RollReport { lost: vec!["broker 0 has lost messages".to_owned()], ..stopped.clone() };
         let dead = roll(&[], &[], &["broker 0 is not back yet"]);
         let odd = RollReport { not_registered: vec![5], ..roll(&[], &[], &[]) };
         let rows = [
@@ -197,6 +209,9 @@ mod tests {
             ("one that is not there, after all others", &none, Some(77), Err(Exit::Failed)),
             ("while another one is away", &busy, None, Err(Exit::Blocked)),
             ("one that was stopped too early", &stopped, Some(1), Ok(Start(NodeId(1)))),
+            ("one that has only lost its znode", &cut_off, Some(1), Err(Exit::Blocked)),
+            ("one whose topic ids were never compared", &left_out, Some(1), Err(Exit::Blocked)),
+            ("after a restart that has lost messages", &emptied, Some(1), Err(Exit::Blocked)),
             ("another one meanwhile", &stopped, Some(2), Err(Exit::Blocked)),
             ("one that only ZooKeeper knows", &odd, Some(5), Err(Exit::Blocked)),
             ("all but one that only ZooKeeper knows", &odd, None, Err(Exit::Blocked)),

@@ -46,6 +46,9 @@ pub struct Args {
     /// Go on even if the listeners of restarted brokers no longer answer as before
     #[arg(long)]
     despite_listeners: bool,
+    /// Go on even if a broker that was restarted earlier has lost messages of which it had the only in-sync replica
+    #[arg(long)]
+    despite_loss: bool,
 }
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
@@ -59,6 +62,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
             at_once: args.at_once,
             despite_partitions: args.despite_partitions,
             despite_listeners: args.despite_listeners,
+            despite_loss: args.despite_loss,
         },
         within: Duration::from_secs(args.within),
         kafka: args.kafka,

@@ -245,7 +245,7 @@ fn topic_denied(operation: Operation, name: &str) -> Refused {
 ///
 /// # Errors
 /// UNKNOWN_SERVER_ERROR: the operating system does not provide random numbers.
-fn fresh_id() -> Result<Uuid, KafkaError> {
+pub(super) fn fresh_id() -> Result<Uuid, KafkaError> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(|error| {
         tracing::error!(%error, "the operating system does not provide random numbers");

@@ -1,0 +1,152 @@
+//! Whether a restarted broker still has the messages of the partitions whose only in-sync replica it was.
+//!
+//! Nothing else would show their loss: a broker that comes back with an emptied directory leads such a partition again,
+//! and every replica is in sync. So the end of the present leader epoch is noted while the broker runs in ZooKeeper
+//! mode, and the leader is asked for the end of that same epoch afterwards. New messages can't hide a loss, because
+//! they belong to a later epoch.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use broker_service::channel::PartitionName;
+use metadata_core::id::{LeaderEpoch, NodeId};
+use metadata_core::image::{MetadataImage, TopicPartition};
+
+use super::look::some_of;
+
+/// The leader epochs of some partitions, to ask their leader about.
+pub(super) type Epochs = BTreeMap<PartitionName, LeaderEpoch>;
+
+/// The partitions with a single in-sync replica, by that broker, each with its present epoch.
+pub(super) fn sole_replicas(image: &MetadataImage) -> BTreeMap<NodeId, Epochs> {
+    let topics = image.topics();
+    let unreplicated: BTreeSet<_> = topics.tally().topics_with_replicas(1).collect();
+    let unreplicated = unreplicated.into_iter().flat_map(|topic_id| {
+        topics.partitions(topic_id).map(move |(partition, _)| TopicPartition { topic_id, partition })
+    });
+    let mut found: BTreeMap<NodeId, Epochs> = BTreeMap::new();
+    for TopicPartition { topic_id, partition } in unreplicated.chain(topics.tally().unsettled()) {
+        if let (Some(name), Some(now)) = (topics.name(topic_id), topics.partition(topic_id, partition))
+            && let [only] = now.isr[..]
+        {
+            found.entry(only).or_default().insert((Arc::clone(name), partition), now.leader_epoch);
+        }
+    }
+    found
+}
+
+/// How far the partitions of one broker were written before its restart: an epoch of each, and its end offset. Topics
+/// are identified by id, because one may be deleted and created again.
+#[derive(Debug, Clone, Default)]
+pub(super) struct EndOffsets(BTreeMap<TopicPartition, (LeaderEpoch, i64)>);
+
+/// The result of a comparison, as sentences.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Comparison {
+    /// Messages are missing.
+    pub(super) loss: Option<String>,
+    /// Some leaders have not answered.
+    pub(super) pending: Option<String>,
+}
+
+impl EndOffsets {
+    /// Takes the broker's answer for `epochs`. A lower offset does not replace a higher one, because it may come from a
+    /// broker that has already lost its messages.
+    pub(super) fn record(&mut self, image: &MetadataImage, epochs: &Epochs, ends: &BTreeMap<PartitionName, i64>) {
+        self.0.retain(|place, _| image.topics().name(place.topic_id).is_some());
+        for (name @ (topic, partition), end) in ends {
+            let (Some(topic_id), Some(epoch)) = (image.topics().id(topic), epochs.get(name)) else { continue };
+            let known = self.0.entry(TopicPartition { topic_id, partition: *partition }).or_insert((*epoch, *end));
+            if known.1 < *end {
+                *known = (*epoch, *end);
+            }
+        }
+    }
+
+    /// The partitions that still exist and were not empty: name, present leader, epoch and end offset from before.
+    fn written<'a>(
+        &'a self,
+        image: &'a MetadataImage,
+    ) -> impl Iterator<Item = (PartitionName, Option<NodeId>, LeaderEpoch, i64)> {
+        self.0.iter().filter(|(_, (_, end))| *end > 0).filter_map(|(place, (epoch, end))| {
+            let name = (Arc::clone(image.topics().name(place.topic_id)?), place.partition);
+            Some((name, image.topics().partition(place.topic_id, place.partition)?.leader, *epoch, *end))
+        })
+    }
+
+    /// What to ask each of the present leaders.
+    pub(super) fn questions(&self, image: &MetadataImage) -> BTreeMap<NodeId, Epochs> {
+        let mut questions: BTreeMap<NodeId, Epochs> = BTreeMap::new();
+        for (name, leader, epoch, _) in self.written(image) {
+            if let Some(leader) = leader {
+                questions.entry(leader).or_default().insert(name, epoch);
+            }
+        }
+        questions
+    }
+
+    /// Compares the leaders' answers with what broker `id` had.
+    pub(super) fn compare(&self, image: &MetadataImage, id: NodeId, ends: &BTreeMap<PartitionName, i64>) -> Comparison {
+        let (mut lost, mut pending) = (Vec::new(), Vec::new());
+        for (name, _, _, before) in self.written(image) {
+            let shown = format!("{}-{}", name.0, name.1);
+            match ends.get(&name) {
+                None => pending.push(shown),
+                Some(now) if *now < before => lost.push(format!("{shown} (offsets {now} to {})", before - 1)),
+                Some(_) => {}
+            }
+        }
+        let listed = |all: Vec<String>| (!all.is_empty()).then(|| some_of(&all, all.len()));
+        Comparison {
+            loss: listed(lost)
+                .map(|lost| format!("broker {id} has lost messages of which it had the only in-sync replica: {lost}")),
+            pending: listed(pending)
+                .map(|pending| format!("broker {id} has not shown yet that it still has the messages of {pending}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::id::PartitionId;
+    use metadata_core::record::RemoveTopicRecord;
+
+    use super::*;
+    use crate::roll::testkit::{TOPIC, image, partition};
+
+    const ONE: NodeId = NodeId(1);
+
+    fn ends(ends: &[(i32, i64)]) -> BTreeMap<PartitionName, i64> {
+        ends.iter().map(|(number, end)| (("t".into(), PartitionId(*number)), *end)).collect()
+    }
+
+    #[test]
+    fn a_loss_is_named_and_a_partition_without_an_answer_is_not_taken_for_whole() {
+        let partitions = [partition(0, &[1], &[1]), partition(1, &[1, 2], &[1]), partition(2, &[1, 2], &[1, 2])];
+        let cluster = image(partitions.clone());
+        let epochs = sole_replicas(&cluster).remove(&ONE).unwrap();
+        assert!(epochs.keys().map(|(_, number)| number.0).eq([0, 1]));
+        let mut before = EndOffsets::default();
+        before.record(&cluster, &epochs, &ends(&[(0, 200), (1, 7)]));
+        before.record(&cluster, &epochs, &ends(&[(0, 0)]));
+        assert_eq!(before.questions(&cluster), [(ONE, epochs)].into());
+        type Row<'a> = (&'a str, &'a [(i32, i64)], Option<&'a str>, Option<&'a str>);
+        let rows: [Row<'_>; 5] = [
+            ("everything is there", &[(0, 200), (1, 9)], None, None),
+            ("an emptied directory", &[(0, 0), (1, 7)], Some("replica: t-0 (offsets 0 to 199)"), None),
+            ("the end is cut off", &[(0, 200), (1, 6)], Some("replica: t-1 (offsets 6 to 6)"), None),
+            ("one answer is missing", &[(0, 200)], None, Some("of t-1")),
+            ("no answer", &[], None, Some("of t-0, t-1")),
+        ];
+        for (what, now, loss, pending) in rows {
+            let found = before.compare(&cluster, ONE, &ends(now));
+            for (found, expected) in [(found.loss, loss), (found.pending, pending)] {
+                assert_eq!(found.is_some(), expected.is_some(), "{what}: {found:?}");
+                assert!(found.zip(expected).is_none_or(|(found, end)| found.ends_with(end)), "{what}");
+            }
+        }
+        let deleted = RemoveTopicRecord { topic_id: TOPIC, ..Default::default() };
+        let without_topic = image(partitions.into_iter().chain([deleted.into()]));
+        assert_eq!(before.compare(&without_topic, ONE, &ends(&[])), Comparison::default());
+    }
+}

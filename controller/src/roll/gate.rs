@@ -1,0 +1,281 @@
+//! Whether brokers may be restarted now: the rules that the active controller applies to every permit, whichever verb
+//! asks for it.
+//!
+//! | the brokers | permitted if |
+//! | --- | --- |
+//! | any | there are no more of them than `at_once`, no restart has lost messages, and not several brokers have vanished |
+//! | run | every other broker is back, and every partition can do without them |
+//! | have left `/brokers/ids` | they are down, and their topic ids were compared. Those that the same operator has stopped count towards `at_once` |
+
+use std::collections::BTreeSet;
+
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
+use metadata_core::log::MetadataLog as _;
+use metadata_core::record::ZkMigrationState;
+use migration::State;
+use tokio::time::Instant;
+
+use super::downtime::DOWN_AFTER;
+use super::{BeforeRestart, RollQuestion, RollReport};
+use crate::failure::{Failure, blocking};
+use crate::hand_over::KAFKA_PROPERTIES;
+use crate::process::Controller;
+use crate::quorum::lead;
+use crate::report::ids;
+use crate::report::refusal::reasons_of;
+use crate::takeover::Standing;
+
+impl Controller {
+    /// How far the roll of the brokers into KRaft mode is.
+    ///
+    /// # Errors
+    /// This controller does not lead, does not dual-write yet, or brokers have not shown yet that they work with it.
+    pub async fn roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
+        lead(&self.log).await?;
+        let status = self.watch().borrow().clone();
+        let (image, left_out) = (self.log.image(), self.left_out());
+        let not_yet = |what: &str| Failure::blocked(format!("no broker may be restarted into KRaft mode yet: {what}"));
+        if !self.is_proved() {
+            return Err(not_yet("the brokers have not shown that they work with the new controllers")
+                .whys(self.lacks(&left_out))
+                .next("`zk2kraft go` returns once they have, or once they have their own controller back"));
+        }
+        if status.state != State::DualWrite && image.zk_migration_state() != ZkMigrationState::PostMigration {
+            return Err(not_yet("dual-write is not running")
+                .whys(reasons_of(&status))
+                .next("`status` shows what the migration waits for"));
+        }
+        let uncompared = Standing::of(&self.log).map(|standing| standing.uncompared).unwrap_or_default();
+        let mut report = RollReport::leaving_out(&image, status.brokers.keys().copied(), question, &left_out)
+            .with_uncompared(&image, &uncompared)
+            .waiting_also_for(self.lacks(&left_out));
+        report.permitted = self.permits.holders(Instant::now(), |id| report.in_kraft_mode.contains(&id));
+        let Some(restarts) = &self.restarts else { return Ok(report) };
+        report.down = report.away.iter().copied().filter(|id| restarts.is_down(NodeId(*id))).collect();
+        if question.despite_listeners {
+            restarts.accept(&image);
+        }
+        if question.despite_loss {
+            restarts.accept_loss(&image);
+        }
+        Ok(report.answering(restarts.answering(&image).await).retaining(restarts.compare_end_offsets(&image).await))
+    }
+
+    /// Looks at a broker that is about to be restarted, and remembers how its listeners answer, and its end offsets.
+    ///
+    /// # Errors
+    /// This controller does not lead, or serves no brokers.
+    pub async fn before_restart(&self, id: NodeId) -> Result<BeforeRestart, Failure> {
+        lead(&self.log).await?;
+        let restarts = self.restarts.as_ref().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
+        let path = self.data_dir.path.join(KAFKA_PROPERTIES);
+        let controller = blocking("the controller's configuration was not read", move || {
+            Ok(kafka_config::load(&path).map(|file| file.text()).map_err(|error| error.to_string()))
+        });
+        Ok(restarts.look(&self.log.image(), id, controller.await?).await)
+    }
+
+    /// Allows brokers to be restarted now, or to be started if they are down. `by` says who restarts them; an operator
+    /// who asks again for the same brokers keeps the permit.
+    ///
+    /// # Errors
+    /// This controller does not lead, a rule of this module's table is broken, or another operator is restarting
+    /// brokers.
+    pub async fn allow_restart(&self, question: RollQuestion, by: &str) -> Result<(), Failure> {
+        let (brokers, at_once): (Vec<i32>, _) = (question.among.iter().copied().collect(), question.at_once);
+        if self.permits.renew(&brokers, by, Instant::now()) {
+            return Ok(());
+        }
+        let roll = self.roll(&RollQuestion { at_once: brokers.len(), ..question }).await?;
+        roll.check_permit(&brokers, at_once, by)?;
+        let are_down = brokers.iter().all(|id| roll.down.contains(id));
+        self.permits.give(&brokers, by, are_down, Instant::now(), |id| roll.in_kraft_mode.contains(&id))
+    }
+}
+
+fn never_compared(id: i32) -> String {
+    format!(
+        "`go` left broker {id} out, and its topic ids were never compared with the log's, or differ; in KRaft mode \
+         it would set aside every replica with another id"
+    )
+}
+
+impl RollReport {
+    /// Adds the brokers whose topic ids were never compared. That only matters while they have replicas.
+    fn with_uncompared(self, image: &MetadataImage, brokers: &BTreeSet<i32>) -> Self {
+        let with_replicas = image.topics().tally().brokers().map(|id| id.0);
+        let uncompared: Vec<_> =
+            with_replicas.filter(|id| brokers.contains(id) && !self.in_kraft_mode.contains(id)).collect();
+        let reasons = uncompared.iter().copied().map(never_compared).collect();
+        Self { uncompared, ..self.waiting_also_for(reasons) }
+    }
+
+    /// Checks that no restart has lost messages.
+    ///
+    /// # Errors
+    /// Blocked, with the partitions.
+    pub fn check_nothing_lost(&self) -> Result<(), Failure> {
+        if self.lost.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::blocked("a restarted broker has lost messages")
+            .whys(self.lost.iter().cloned())
+            .next("restart no other broker before you know why: check its log.dirs, and that its disks are mounted")
+            .next("if the old directories still exist, stop the broker, put them back, and start it")
+            .next("to accept the loss, run `next` or `roll` with --despite-loss"))
+    }
+
+    /// Checks that the topic ids of these brokers were compared.
+    ///
+    /// # Errors
+    /// Blocked, with the ways out.
+    pub fn check_compared(&self, is_meant: impl Fn(i32) -> bool) -> Result<(), Failure> {
+        let reasons: Vec<_> = self.uncompared.iter().copied().filter(|id| is_meant(*id)).map(never_compared).collect();
+        if reasons.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::blocked("a broker can't be started in KRaft mode yet")
+            .whys(reasons)
+            .next("let it run with its old file where the controllers reach it; `status` then shows which ids differ")
+            .next("if it is gone for good, reassign its replicas, and delete the topics that only it had"))
+    }
+
+    /// Checks that brokers have not vanished together, which points to a fault of the network or of ZooKeeper. Brokers
+    /// with a permit, those in `restarted` and those that were away at `go` don't count. Up to `at_once` brokers may be
+    /// down, as after an interrupted roll.
+    ///
+    /// # Errors
+    /// Blocked, with the brokers.
+    pub fn check_none_vanished(&self, restarted: &BTreeSet<i32>, at_once: usize) -> Result<(), Failure> {
+        let is_explained =
+            |id: &i32| self.permitted.contains_key(id) || restarted.contains(id) || self.uncompared.contains(id);
+        let vanished: Vec<i32> = self.away.iter().copied().filter(|id| !is_explained(id)).collect();
+        if vanished.len() < 2 || vanished.len() <= at_once && vanished.iter().all(|id| self.down.contains(id)) {
+            return Ok(());
+        }
+        Err(Failure::blocked("several brokers have left /brokers/ids, so none is restarted")
+            .why(format!("brokers {} are missing", ids(vanished.iter().copied())))
+            .next("find out why; start those that are down with their old files")
+            .next("run the same command again once they are back"))
+    }
+
+    /// Checks that a broker that has left `/brokers/ids` may be started in KRaft mode.
+    ///
+    /// # Errors
+    /// Blocked: its topic ids were never compared, or it may still be running.
+    pub fn check_start(&self, id: i32) -> Result<(), Failure> {
+        self.check_compared(|other| other == id)?;
+        if self.down.contains(&id) {
+            return Ok(());
+        }
+        Err(Failure::blocked(format!("broker {id} has left /brokers/ids, but may still be running"))
+            .why(format!("it counts as down once its listener has refused connections for {} s", DOWN_AFTER.as_secs()))
+            .next("ask again in a moment; if its machine does not answer at all, start it with its old file"))
+    }
+
+    /// Applies this module's table to a report about `brokers`, which `by` wants to restart.
+    fn check_permit(&self, brokers: &[i32], at_once: usize, by: &str) -> Result<(), Failure> {
+        self.check_nothing_lost()?;
+        self.check_none_vanished(&BTreeSet::new(), at_once)?;
+        let refused = |reasons: Vec<String>| {
+            Failure::blocked("these brokers can't be restarted now").whys(reasons).next("ask again in a moment")
+        };
+        let is_own = |id: &&i32| self.permitted.get(id).is_some_and(|holder| holder == by) && !brokers.contains(id);
+        let (count, limit) = (brokers.len() + self.away.iter().filter(is_own).count(), at_once.max(1));
+        if brokers.is_empty() || count > limit {
+            return Err(refused(vec![format!(
+                "{by} would be restarting {count} brokers, and may restart 1 to {limit} at once"
+            )]));
+        }
+        if brokers.iter().all(|id| self.away.contains(id)) {
+            return brokers.iter().try_for_each(|id| self.check_start(*id));
+        }
+        if self.together == brokers {
+            return Ok(());
+        }
+        let unavailable = self.unavailable.iter().filter(|it| brokers.contains(&it.broker)).map(|it| it.reason());
+        Err(refused(self.waiting_for.iter().cloned().chain(unavailable).collect()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::roll::testkit::{broker, image, partition};
+
+    const BY: &str = "one@ops";
+
+    /// Brokers 1 to 3 in ZooKeeper mode share a partition; those in `away` have left, and are fenced.
+    fn report(away: &[i32], down: &[i32], uncompared: &[i32], brokers: &[i32]) -> RollReport {
+        let alive: Vec<i32> = (1..=3).filter(|id| !away.contains(id)).collect();
+        let records = (1..=3).map(|id| broker(id, true, away.contains(&id)));
+        let image = image(records.chain([partition(0, &[1, 2, 3], &alive)]));
+        let question = RollQuestion {
+            among: brokers.iter().copied().collect(),
+            at_once: brokers.len(),
+            ..RollQuestion::default()
+        };
+        let report = RollReport::of(&image, alive.into_iter().map(NodeId), &question);
+        RollReport { down: down.to_vec(), ..report.with_uncompared(&image, &uncompared.iter().copied().collect()) }
+    }
+
+    #[test]
+    fn no_permit_with_no_broker_there_one_missing_or_one_not_yet_asked() {
+        // Brokers that are away, down, and never compared; the brokers to restart, the limit, and a part of the
+        // refusal.
+        type Row<'a> = (&'a str, [&'a [i32]; 3], &'a [i32], usize, Option<&'a str>);
+        let rows: [Row<'_>; 14] = [
+            ("all is well", [&[], &[], &[]], &[1], 1, None),
+            ("two within the limit", [&[], &[], &[]], &[1, 2], 2, None),
+            ("two above it", [&[], &[], &[]], &[1, 2], 1, Some("1 to 1 at once")),
+            ("none is named", [&[], &[], &[]], &[], 1, Some("0 brokers")),
+            ("no broker is there", [&[1, 2, 3], &[], &[]], &[1], 1, Some("several brokers")),
+            ("another one is missing", [&[2], &[2], &[]], &[1], 1, Some("broker 2 is not back")),
+            ("it has only lost its znode", [&[2], &[], &[]], &[2], 1, Some("may still be running")),
+            ("it is down", [&[2], &[2], &[]], &[2], 1, None),
+            ("two have lost their znodes", [&[1, 2], &[], &[]], &[1, 2], 2, Some("several brokers")),
+            ("two are down", [&[1, 2], &[1, 2], &[]], &[1], 1, Some("several brokers")),
+            ("as after a roll of two at once", [&[1, 2], &[1, 2], &[]], &[1, 2], 2, None),
+            ("it is down, and was never asked", [&[2], &[2], &[2]], &[2], 1, Some("never compared")),
+            ("it runs, and was never asked", [&[], &[], &[2]], &[2], 1, Some("never compared")),
+            ("another one was never asked", [&[], &[], &[2]], &[1], 1, Some("never compared")),
+        ];
+        for (what, [away, down, uncompared], brokers, at_once, expected) in rows {
+            let refusal = report(away, down, uncompared, brokers).check_permit(brokers, at_once, BY).err();
+            let refusal = refusal.map(|it| format!("{}: {:?}", it.what(), it.reasons()));
+            assert_eq!(refusal.is_some(), expected.is_some(), "{what}: {refusal:?}");
+            assert!(
+                refusal.as_ref().zip(expected).is_none_or(|(text, part)| text.contains(part)),
+                "{what}: {refusal:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn brokers_that_an_operator_has_stopped_count_towards_the_limit() {
+        let roll = RollReport { permitted: [(1, BY.to_owned())].into(), ..report(&[1, 2], &[1, 2], &[], &[2]) };
+        let permitted = |at_once, by| roll.check_permit(&[2], at_once, by).is_ok();
+        assert_eq!([permitted(1, BY), permitted(2, BY), permitted(1, "two@ops")], [false, true, true]);
+    }
+
+    #[test]
+    fn a_broker_that_was_left_out_and_is_gone_is_waited_for_until_its_replicas_are_moved() {
+        for (replicas, left_out, ready) in
+            [(&[1, 2, 3][..], [3], &[][..]), (&[1, 2], [3], &[1, 2]), (&[1, 2], [7], &[])]
+        {
+            let brokers = (1..=3).map(|id| broker(id, true, id == 3));
+            let (image, left_out) = (image(brokers.chain([partition(0, replicas, &[1, 2])])), left_out.into());
+            let roll = RollReport::leaving_out(&image, [1, 2].map(NodeId), &RollQuestion::default(), &left_out);
+            assert_eq!(roll.with_uncompared(&image, &left_out).ready, ready, "{replicas:?} {left_out:?}");
+        }
+    }
+
+    #[test]
+    fn a_cluster_without_brokers_is_not_done_and_a_broker_that_is_not_fenced_yet_is_missed() {
+        let waits_for = |records: Vec<_>| RollReport::of(&image(records), [], &RollQuestion::default()).waiting_for;
+        assert_eq!(waits_for(vec![]), ["no broker is registered"]);
+        assert_eq!(waits_for(vec![broker(1, true, false)]), ["broker 1 has left /brokers/ids"]);
+        assert_eq!(waits_for(vec![partition(0, &[5], &[5])]), ["broker 5 has replicas, and is not running"]);
+    }
+}

@@ -1,0 +1,94 @@
+//! What the proof of a takeover still lacks, over all brokers. `broker_service::proof` judges a single one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_service::decide::prompt::proof_topics;
+use broker_service::proof::Evidence;
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
+use tokio::time::Instant;
+
+use crate::report::served::{BROKERS_UNKNOWN, ServedReport};
+
+/// Everything that is missing, as sentences. The proof is owed to controller `own` by every broker in ZooKeeper mode
+/// that runs, that has replicas, or that this leader has `seen` since the order, except for those in `without`.
+/// `evidence` is that of the brokers in `/brokers/ids`; `None` while they are unknown.
+pub(super) fn lacks(
+    image: &MetadataImage,
+    evidence: Option<&BTreeMap<NodeId, Evidence>>,
+    seen: &BTreeSet<NodeId>,
+    without: &BTreeSet<i32>,
+    own: NodeId,
+    now: Instant,
+) -> Vec<String> {
+    let Some(evidence) = evidence else { return vec![BROKERS_UNKNOWN.to_owned()] };
+    let is_in_kraft_mode = |id| image.cluster().broker(id).is_some_and(|broker| !broker.is_migrating_zk_broker);
+    let expected: BTreeSet<NodeId> = image.topics().tally().brokers().chain(seen.iter().copied()).collect();
+    let gone = expected
+        .into_iter()
+        .filter(|id| !evidence.contains_key(id) && !is_in_kraft_mode(*id) && !without.contains(&id.0));
+    let mut lacks =
+        ServedReport::lacks_of(&ServedReport::of_all(evidence, own, image.position().end_offset, now), without);
+    lacks.extend(gone.map(|id| format!("broker {id} has left /brokers/ids since the takeover began")));
+    if lacks.is_empty() {
+        let left = proof_topics(image).filter_map(|id| image.topics().name(id));
+        lacks.extend(left.map(|name| format!("topic {name}, which the proof has created, is not deleted yet")));
+    }
+    lacks
+}
+
+/// Whether a broker has compared the topic ids on its disks with the log's, and found them equal. It does that for
+/// every replica in a LeaderAndIsr request (`ReplicaManager.becomeLeaderOrFollower`), except on a disk that has failed.
+pub(super) fn has_compared_ids(evidence: &Evidence) -> bool {
+    let has_accepted = evidence.delivery.as_ref().is_some_and(|it| it.answered_everything && it.refused.is_empty());
+    has_accepted && evidence.failed_directory.is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use broker_service::channel::Delivery;
+
+    use super::*;
+    use crate::roll::testkit::{broker, image, partition};
+
+    fn accepted(refused: &[&str]) -> Evidence {
+        let refused = refused.iter().map(ToString::to_string).collect();
+        Evidence {
+            delivery: Some(Delivery { answered_everything: true, refused, ..Delivery::default() }),
+            ..Evidence::default()
+        }
+    }
+
+    fn not_asked() -> Evidence {
+        Evidence { delivery: Some(Delivery::default()), ..Evidence::default() }
+    }
+
+    /// A leader that was elected a moment ago has seen no broker leave.
+    #[test]
+    fn nothing_is_proved_with_no_broker_there_one_missing_or_one_not_yet_asked() {
+        let image = image([broker(1, true, false), broker(2, true, false), partition(0, &[1, 2], &[1, 2])]);
+        type Row<'a> = (&'a str, Option<Vec<Evidence>>, &'a [i32], &'a [&'a str]);
+        let rows: [Row<'_>; 6] = [
+            ("both work", Some(vec![accepted(&[]), accepted(&[])]), &[], &[]),
+            ("no broker is there", Some(vec![]), &[], &["broker 1 has left", "broker 2 has left"]),
+            ("one is missing", Some(vec![accepted(&[])]), &[], &["broker 2 has left"]),
+            ("and is left out", Some(vec![accepted(&[])]), &[2], &[]),
+            ("one was not asked yet", Some(vec![accepted(&[]), not_asked()]), &[], &["broker 2 has not accepted"]),
+            ("ZooKeeper was not asked yet", None, &[], &["it is unknown"]),
+        ];
+        for (what, evidence, without, expected) in rows {
+            let evidence = evidence.map(|all| (1..).map(NodeId).zip(all).collect());
+            let without = without.iter().copied().collect();
+            let found = lacks(&image, evidence.as_ref(), &BTreeSet::new(), &without, NodeId(3000), Instant::now());
+            assert_eq!(found.len(), expected.len(), "{what}: {found:?}");
+            assert!(found.iter().zip(expected).all(|(found, start)| found.starts_with(start)), "{what}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn ids_count_as_compared_once_a_broker_has_accepted_all_its_replicas() {
+        let brokers =
+            [accepted(&[]), accepted(&["it keeps its replicas under other ids"]), not_asked(), Evidence::default()];
+        assert_eq!(brokers.map(|evidence| has_compared_ids(&evidence)), [true, false, false, false]);
+    }
+}
