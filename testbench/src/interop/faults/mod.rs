@@ -13,6 +13,7 @@ mod failing_trial;
 mod harness;
 mod left_out_broker;
 mod moved_settings;
+mod no_spare_replica;
 mod old_tools;
 mod permanent_trial;
 mod report;
@@ -62,6 +63,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "emptied-directory", labels: &["C7"], run: |run| Box::pin(emptied_directory::run(run)) },
     Scenario { name: "failing-trial", labels: &["C8"], run: |run| Box::pin(failing_trial::run(run)) },
     Scenario { name: "left-out-broker", labels: &["C8", "C12"], run: |run| Box::pin(left_out_broker::run(run)) },
+    Scenario { name: "no-spare-replica", labels: &["C8"], run: |run| Box::pin(no_spare_replica::run(run)) },
     Scenario { name: "unanswered-rollback", labels: &["C9"], run: |run| Box::pin(unanswered_rollback::run(run)) },
     Scenario { name: "restored-zookeeper", labels: &["C10"], run: |run| Box::pin(restored_zookeeper::run(run)) },
     Scenario { name: "undone-hand-over", labels: &["C11"], run: |run| Box::pin(undone_hand_over::run(run)) },
