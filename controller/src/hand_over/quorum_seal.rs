@@ -73,7 +73,8 @@ impl Controller {
             members.iter().map(|member| member.id).collect::<BTreeSet<NodeId>>()
         };
         let (there, mut left_behind) = (ids(&there), ids(&away));
-        notes.extend(left_behind.iter().map(|id| {
+        let uncompared = quorum.members.iter().filter(|it| it.announcement.is_none() || left_behind.contains(&it.id));
+        notes.extend(uncompared.map(|member| member.id).map(|id| {
             format!("the settings of controller {id} were not compared: check its kafka.properties against the others'")
         }));
         if !blockers.is_empty() {

@@ -16,8 +16,7 @@ const IN_DOUBT: &str = "another controller may be active in ZooKeeper, so no bro
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HealthReport {
     /// Why this controller can't do its part now, or, on the leader, which broker does not work with it, or which
-    /// settings differ; `None` while all is well.
-    /// Waiting for a broker or an operator is not such a reason.
+    /// settings differ; `None` while all is well. Waiting for a broker or an operator is not such a reason.
     pub unfit: Option<String>,
     /// The driver's state, as Kafka spells it.
     pub driver_state: String,

@@ -166,7 +166,8 @@ pub(super) fn settings(described: &Described, configs: &[(String, BrokerConfig)]
     let has_file = |id: &NodeId| configs.iter().any(|(_, config)| config.id() == Some(*id));
     let not_asked = described.not_asked.iter().filter(|(id, _)| !has_file(id)).map(|(id, why)| {
         let cause = format!("no answer to the question for the settings ({why})");
-        let remedy = "name the brokers' files with --broker-config, or set with --broker-client-config how to connect, because the controllers ask too, and may refuse";
+        let remedy = "name the brokers' files with --broker-config, or set with --broker-client-config how to \
+                      connect, because the controllers ask too, and may refuse";
         Finding::new(Code::BrokerNotAsked, *id, cause, remedy)
     });
     let left_open = plan.left_open(between.as_deref().unwrap_or(SecurityProtocol::PLAINTEXT.name()));

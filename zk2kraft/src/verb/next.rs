@@ -34,7 +34,7 @@ pub struct Args {
     /// Go on even if clients can't write to some partitions while the broker is down
     #[arg(long)]
     despite_partitions: bool,
-    /// Go on even if the broker was started with other settings than its file has
+    /// Go on even if the broker was started with other settings than its file has, or than the controllers have
     #[arg(long, requires = "broker_config")]
     despite_differences: bool,
     /// Go on even if the listeners of a restarted broker no longer answer as before

@@ -40,7 +40,7 @@ pub struct Args {
     /// Go on even if clients can't write to some partitions while a broker is down
     #[arg(long)]
     despite_partitions: bool,
-    /// Go on even if brokers were started with other settings than their files have
+    /// Go on even if brokers were started with other settings than their files have, or than the controllers have
     #[arg(long)]
     despite_differences: bool,
     /// Go on even if the listeners of restarted brokers no longer answer as before
