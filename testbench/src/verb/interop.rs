@@ -21,7 +21,8 @@ pub(crate) struct Args {
     #[command(subcommand)]
     part: Option<Command>,
 
-    /// Only small clusters and Kafka 3.9: the parts `differential`, `kafka-reads`, `kafka-tests` and `served`, as in CI
+    /// Only small clusters and Kafka 3.9: samples of `configurations`, `differential`, `faults`, `kafka-reads`,
+    /// `kafka-tests` and `served`, as in CI
     #[arg(long, global = true)]
     quick: bool,
 }
@@ -195,7 +196,8 @@ struct CaptureArgs {
 /// With one restart, through migration mode, and as Kafka's documentation describes it.
 const COMPARED: [Whose; 3] = [Whose::Ours, Whose::Ours, Whose::Kafkas];
 
-const QUICK: [Part; 5] = [Part::Configurations, Part::Differential, Part::KafkaReads, Part::KafkaTests, Part::Served];
+const QUICK: [Part; 6] =
+    [Part::Configurations, Part::Differential, Part::Faults, Part::KafkaReads, Part::KafkaTests, Part::Served];
 
 const ALL: [Part; 10] = [
     Part::Configurations,

@@ -72,8 +72,8 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
 ];
 
-/// The sample for CI: faults that lost messages which other replicas had.
-const QUICK: [&str; 3] = ["failed-disk", "unseen-restart", "deleted-controller"];
+/// The sample for CI: faults that once lost messages.
+const QUICK: [&str; 4] = ["failed-disk", "unseen-restart", "deleted-controller", "down-at-go"];
 
 impl Scenario {
     fn is_called(&self, name: &str) -> bool {

@@ -127,8 +127,9 @@ pub(super) async fn run(lab: &Lab, options: PartOptions) -> Result<Findings, Fai
     let (served, compared) = in_zookeeper_mode(lab, &options, &mut findings).await?;
     findings.field("steps", served);
     findings.field("verify_compared", compared);
-    other_id::run(lab, &mut findings).await?;
     if !options.quick {
+        // The sample of `faults` has a topic with another id, too.
+        other_id::run(lab, &mut findings).await?;
         let rolled = rolled::run(lab, &mut findings).await?;
         findings.field("rolled", rolled);
     }
