@@ -733,7 +733,7 @@ mod tests {
                 "acls": {"compared": 5, "masked": 1, "ignored": 2, "divergent": 2},
             },
             "differences": [{"path": "/a", "expected": "x", "found": null}],
-            "unknown": ["/brokers/odd"], "unrepresentable": [],
+            "unknown": ["/brokers/odd"], "ignored_requests": [], "unrepresentable": [],
         });
         assert_eq!(json, expected);
         assert_eq!(serde_json::from_value::<VerifyReport>(json).unwrap(), verified());
