@@ -9,6 +9,11 @@
 //! | a topic or partition that the log lacks | deleted | taken over, unless it is marked for deletion |
 //! | a topic with another id | replaced | taken over, unless ZooKeeper went back in time |
 //!
+//! If our controllers were cut off from ZooKeeper, brokers in KRaft mode may have gone on with a partition among
+//! themselves, while the other controller gave it to the rest. Then epochs say nothing about which side has acknowledged
+//! messages, so after overruling the larger ISR counts: with `min.insync.replicas` above half of the replicas, the smaller
+//! one could not acknowledge any.
+//!
 //! A partition that both have gets epochs above those of both, because some brokers know the one side, some the other,
 //! and each ignores what is not newer than its own.
 
@@ -61,6 +66,10 @@ pub(super) fn records_to_take_over(
         let MetadataRecord::Partition(found) = record.record else { return None };
         match image.topics().partition(topic_id, found.partition_id) {
             None => overrules.then(|| VersionedRecord::new(found, record.version)),
+            Some(own) if overrules && is_split(&found, own, image) => {
+                let winner = winner_of_split(found, own, version)?;
+                Some(VersionedRecord::new(above_both(winner, own, version), version))
+            }
             Some(own) => {
                 is_newer(&found, own, overrules).then(|| VersionedRecord::new(above_both(found, own, version), version))
             }
@@ -90,6 +99,26 @@ fn import(
         stateless: &BTreeSet::new(),
     });
     importer.finish().map(|_| records)
+}
+
+/// Whether the log's ISR has only brokers in KRaft mode, which the other controller took for dead, and ZooKeeper has no
+/// leader among them.
+fn is_split(found: &PartitionRecord, own: &PartitionRegistration, image: &MetadataImage) -> bool {
+    let is_in_kraft_mode = |id: &NodeId| image.cluster().broker(*id).is_some_and(|it| !it.is_migrating_zk_broker);
+    let is_apart = found.leader.known().is_none() || !found.isr.iter().any(|id| own.isr.contains(id));
+    own.leader.is_some() && own.isr.iter().all(is_in_kraft_mode) && is_apart
+}
+
+/// The side that goes on, with ZooKeeper's epochs; `None` if that is the log, and its leader epoch is the higher one.
+fn winner_of_split(found: PartitionRecord, own: &PartitionRegistration, version: i16) -> Option<PartitionRecord> {
+    if found.leader.known().is_some() && (found.isr.len(), found.leader_epoch) > (own.isr.len(), own.leader_epoch) {
+        return Some(found);
+    }
+    (found.leader_epoch >= own.leader_epoch).then(|| PartitionRecord {
+        leader_epoch: found.leader_epoch,
+        partition_epoch: found.partition_epoch,
+        ..own.to_record(found.topic_id, found.partition_id, version)
+    })
 }
 
 fn is_newer(found: &PartitionRecord, own: &PartitionRegistration, overrules: bool) -> bool {

@@ -6,6 +6,7 @@ use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, PartitionId};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{AfterClaim, Expected, LogExtent};
 use metadata_core::projection::Projection;
+use metadata_core::record::{PartitionChangeRecord, RegisterBrokerRecord, VersionedRecord};
 use metadata_core::store::{MetadataStore, StoreWriter};
 use store_zk::client::{ZkCode, ZkError, ZkOp};
 use store_zk::fake::{FakeZooKeeper, Fault};
@@ -130,6 +131,31 @@ async fn overruling_keeps_the_leaders_and_isrs_that_brokers_have_followed() {
         let (image, _) = governed(&store).await;
         let image = overrule(&zookeeper, &store, image, vec![ZkOp::set_data(STATE, found, None)]).await;
         assert_eq!(orders(&image), expected, "{what}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn where_both_sides_went_on_with_a_partition_overruling_keeps_the_larger_isr() {
+    // The brokers in the log's ISR run in KRaft mode. Each change raises the leader epoch, which begins at 1.
+    for (what, own_isr, changes, found, expected) in [
+        ("ZooKeeper's, with the lower epoch", vec![2], 3, state(1, 2, "1,3"), (1, 5, vec![1, 3])),
+        ("the log's, with the lower epoch", vec![2, 3], 1, state(1, 4, "1"), (2, 5, vec![2, 3])),
+        ("the log's, with the higher epoch", vec![2, 3], 3, state(1, 2, "1"), (2, 4, vec![2, 3])),
+        ("ZooKeeper has no leader", vec![2], 1, state(-1, 4, "3"), (2, 5, vec![2])),
+        ("two of the same size", vec![2], 1, state(1, 4, "1"), (1, 5, vec![1])),
+    ] {
+        let (zookeeper, store) = used().await;
+        let (mut image, _) = governed(&store).await;
+        let isr: Vec<_> = own_isr.into_iter().map(NodeId).collect();
+        let register =
+            |id: &NodeId| VersionedRecord::new(RegisterBrokerRecord { broker_id: *id, ..Default::default() }, 3);
+        image = batch(&image, isr.iter().map(register).collect()).after;
+        let shrink =
+            PartitionChangeRecord { topic_id: topic_id(1), leader: NodeId(2), isr: Some(isr), ..Default::default() };
+        image = batch(&image, vec![VersionedRecord::new(shrink, 0); changes]).after;
+        let image = overrule(&zookeeper, &store, image, vec![ZkOp::set_data(STATE, found, None)]).await;
+        let (leader, leader_epoch, _, isr) = orders(&image);
+        assert_eq!((leader, leader_epoch, isr), expected, "{what}");
     }
 }
 
