@@ -233,6 +233,7 @@ impl Controller {
             tracing::warn!("the cache in the data directory is rebuilt: {reason}");
         }
         let secret = secret_of(&settings);
+        let settings_check = brokers.as_ref().map(|brokers| Arc::new(SettingsCheck::new(brokers)));
         let checked = async {
             let image = log.image();
             let looked = check_secret(&image, secret.as_ref(), connector.as_ref()).await?;
@@ -241,6 +242,9 @@ impl Controller {
             }
             if brokers.is_some() && !answering.says_who_judges {
                 check_access(&image, connector.as_ref()).await?;
+            }
+            if let Some(settings_check) = &settings_check {
+                settings_check.check_at_start(&image).await?;
             }
             Ok::<_, Failure>(looked)
         };
@@ -352,7 +356,6 @@ impl Controller {
         let observing = restarts
             .clone()
             .map(|restarts| log.attend("observing the brokers", restarts.observe(Arc::<KraftLog>::clone(&log))));
-        let settings_check = brokers.as_ref().map(|brokers| Arc::new(SettingsCheck::new(brokers)));
         let comparing_settings =
             settings_check.clone().map(|check| log.attend("comparing settings", check.watch(Arc::clone(&log))));
         let serving = match brokers {

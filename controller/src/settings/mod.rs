@@ -13,13 +13,13 @@ use std::time::Duration;
 use broker_registry::controllers_with_other_settings;
 use broker_service::channel::{BrokerSettings, ChannelSecurity, Objection, describe_broker, describe_broker_at};
 use futures::future::join_all;
-use kafka_config::cluster_settings::ClusterSettings;
+use kafka_config::cluster_settings::{ClusterSettings, Mismatch, MismatchKind, compare};
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, MetadataImage};
 use metadata_core::log::MetadataLog as _;
 use migration::gate::LogPhase;
 use store_kraft::KraftLog;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 pub use self::findings::setting_findings;
 use crate::failure::Failure;
@@ -35,6 +35,13 @@ const ANSWER_VALID_FOR: Duration = Duration::from_secs(60);
 
 /// The pause after a failure is longer, because repeated logins with wrong credentials may lock an account.
 const FAILURE_VALID_FOR: Duration = Duration::from_secs(300);
+
+/// With another value of one of these a leader could do harm that can't be undone, such as deleting a protected topic.
+const PROTECTIVE: [&str; 4] =
+    ["default.replication.factor", "delete.topic.enable", "min.insync.replicas", "unclean.leader.election.enable"];
+
+/// How long a controller that starts waits for a broker's settings. The broker may be down.
+const ANSWERED_AT_START_WITHIN: Duration = Duration::from_secs(3);
 
 /// A broker's settings, or why they are unknown.
 type Answer = Result<ClusterSettings, String>;
@@ -71,6 +78,19 @@ impl SettingsCheck {
         self.found.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Checks a controller that starts after the takeover, before it can become the leader. Only the settings that protect
+    /// messages count here, because a cluster without a controller is worse off than one with, say, another retention.
+    ///
+    /// # Errors
+    /// Blocked: all brokers that answer have another value of such a setting.
+    pub(crate) async fn check_at_start(&self, image: &MetadataImage) -> Result<(), Failure> {
+        let asked = running_brokers(image).map(|(id, broker)| timeout(ANSWERED_AT_START_WITHIN, self.ask(id, broker)));
+        let answers: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+        let known = answers.iter().filter_map(|(id, cached)| Some((Thing::from(*id), cached.answer.as_ref().ok()?)));
+        refuse(&harmful_differences(&known.collect::<Vec<_>>(), &self.own), "the controller was not started")
+            .map_err(|failure| failure.next("start it again with the corrected file"))
+    }
+
     /// Keeps comparing while this controller leads. Runs until it is dropped.
     pub(crate) async fn watch(self: Arc<Self>, log: Arc<KraftLog>) {
         loop {
@@ -86,11 +106,7 @@ impl SettingsCheck {
     /// Compares with the brokers that run according to the log, once the metadata is copied. With `ask_all` no earlier
     /// answer counts.
     async fn compare(&self, image: &MetadataImage, ask_all: bool) -> Vec<Finding> {
-        if !matches!(LogPhase::of(image), LogPhase::Migration | LogPhase::PostMigration) {
-            return Vec::new();
-        }
-        let running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced && !broker.in_controlled_shutdown);
-        let running: BTreeMap<NodeId, _> = running.collect();
+        let running: BTreeMap<NodeId, _> = running_brokers(image).collect();
         let mut answers = self.answers.lock().await;
         answers.retain(|id, cached| {
             let is_same_process = running.get(id).is_some_and(|broker| broker.incarnation_id == cached.incarnation_id);
@@ -112,6 +128,21 @@ impl SettingsCheck {
         let expires = Instant::now() + if answer.is_ok() { ANSWER_VALID_FOR } else { FAILURE_VALID_FOR };
         (id, CachedAnswer { incarnation_id: broker.incarnation_id, expires, answer })
     }
+}
+
+/// The brokers that run according to the log; none before the copy, when the probe asks them.
+fn running_brokers(image: &MetadataImage) -> impl Iterator<Item = (NodeId, &Arc<BrokerRegistration>)> {
+    let is_copied = matches!(LogPhase::of(image), LogPhase::Migration | LogPhase::PostMigration);
+    image.cluster().brokers().filter(move |(_, broker)| is_copied && !broker.fenced && !broker.in_controlled_shutdown)
+}
+
+/// All differences, so that one correction of the file is enough; none unless one of them is in a protective setting.
+fn harmful_differences(brokers: &[(Thing, &ClusterSettings)], own: &ClusterSettings) -> Vec<Finding> {
+    let is_harmful = |it: &Mismatch<Thing>| it.kind == MismatchKind::Differs && PROTECTIVE.contains(&it.setting);
+    let mut found =
+        if compare(brokers, own).iter().any(is_harmful) { setting_findings(brokers, own) } else { Vec::new() };
+    found.retain(|finding| finding.code == Code::SettingDiffers);
+    found
 }
 
 fn answer_of(described: Result<Result<BrokerSettings, Objection>, String>) -> Answer {
@@ -209,6 +240,21 @@ impl Controller {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_controller_does_not_start_without_a_setting_that_protects_messages() {
+        for (on_brokers, own, starts) in [
+            (("delete.topic.enable", "false"), None, false),
+            (("default.replication.factor", "3"), None, false),
+            (("delete.topic.enable", "false"), Some(("delete.topic.enable", "false")), true),
+            (("log.retention.hours", "1"), None, true),
+        ] {
+            let (broker, own) = (ClusterSettings::of_file([on_brokers]), ClusterSettings::of_file(own));
+            let found = harmful_differences(&[(NodeId(1).into(), &broker)], &own);
+            assert_eq!(found.is_empty(), starts, "{on_brokers:?}");
+            assert!(harmful_differences(&[], &own).is_empty(), "after a power cut no broker may be running");
+        }
+    }
 
     #[test]
     fn a_broker_that_does_not_answer_is_named_and_the_others_are_compared() {
