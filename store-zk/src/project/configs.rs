@@ -76,7 +76,7 @@ pub(super) fn withheld(image: &MetadataImage, entity: &Entity, context: &Project
 /// The passwords in an entity's configs.
 pub(super) fn passwords<'a>(image: &'a MetadataImage, entity: &Entity) -> BTreeMap<&'a str, &'a str> {
     let resource = match entity {
-        Entity::Topic(name) => ConfigResource::topic(Arc::clone(name)),
+        Entity::Topic(name) if image.topics().id(name).is_some() => ConfigResource::topic(Arc::clone(name)),
         Entity::BrokerConfig(znode) => broker_resource(znode),
         _ => return BTreeMap::new(),
     };

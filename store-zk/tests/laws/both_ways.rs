@@ -125,6 +125,17 @@ fn divergent(image: &MetadataImage, tree: &Tree) -> (u64, Comparer) {
     (comparison.total().divergent, comparer)
 }
 
+/// The state znodes of the partitions that both images have, with the higher leader epoch in `source`.
+fn states_with_higher_leader_epoch(source: &MetadataImage, target: &MetadataImage) -> BTreeSet<String> {
+    let newer = source.topics().all_partitions().filter_map(|(place, theirs)| {
+        let name = source.topics().name(place.topic_id)?;
+        let ours = target.topics().partition(place.topic_id, place.partition)?;
+        (target.topics().id(name) == Some(place.topic_id) && theirs.leader_epoch > ours.leader_epoch)
+            .then(|| format!("/brokers/topics/{name}/partitions/{}/state", place.partition))
+    });
+    newer.collect()
+}
+
 /// Edits that give a broker a password.
 fn edits_with_password() -> impl Strategy<Value = Vec<Edit>> {
     edits().prop_map(|mut edits| {
@@ -197,7 +208,9 @@ proptest! {
         let (_, warnings) = full_sync(&target, &mut tree);
         // A producer id that was handed out is never handed out again: the block stays, and is reported.
         let ahead = source.producer_id() > target.producer_id().filter(|next| next.0 > 0);
-        prop_assert_eq!(divergent(&target, &tree).0, u64::from(ahead));
+        // Nor is a leader epoch ever lowered: that state stays, and is reported.
+        let newer = states_with_higher_leader_epoch(&source, &target);
+        prop_assert_eq!(divergent(&target, &tree).0, u64::from(ahead) + newer.len() as u64);
         let block = tree.below(&Entity::ProducerIds.roots(), true);
         let told = plan_sync(&Projector::new(&target, &context()), &Entity::ProducerIds, &block).next_producer_id;
         prop_assert_eq!(told, source.producer_id().filter(|_| ahead));
@@ -205,7 +218,10 @@ proptest! {
             let epoch = node.partition_epoch.map(|epoch| epoch.0);
             let version = tree.znodes[&*node.path].version.0;
             let warned = warnings.iter().any(|warning| warning.starts_with(&format!("{} has version", node.path)));
-            if let Some(epoch) = epoch {
+            if newer.contains(&*node.path) {
+                let stays = format!("{} has a higher leader epoch", node.path);
+                prop_assert!(warnings.iter().any(|warning| warning.starts_with(&stays)));
+            } else if let Some(epoch) = epoch {
                 prop_assert!(version == epoch || (version > epoch && warned), "{}: {version} {epoch}", node.path);
             }
         }
