@@ -253,7 +253,9 @@ impl<'a> Cluster<'a> {
         self.run.check("every replica is in sync", in_sync.is_ok(), in_sync.err().as_deref().unwrap_or("all are"));
         // The write comes before the read, because a follower only truncates its log when it fetches.
         let via = self.any_broker()?;
-        let partitions = self.client.metadata(via).await.map_err(Failure::failed)?.partitions;
+        let mut partitions = self.client.metadata(via).await.map_err(Failure::failed)?.partitions;
+        // The controllers' own topics last only for seconds.
+        partitions.retain(|it| !it.topic.starts_with(broker_service::decide::prompt::PROOF_TOPIC_PREFIX));
         let writes = partitions.iter().map(|it| self.client.write(via, &it.topic, it.partition, 1));
         let written = futures::future::join_all(writes).await;
         let refused: Vec<_> = written.into_iter().filter_map(Result::err).map(|it| it.to_string()).collect();
