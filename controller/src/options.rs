@@ -29,6 +29,8 @@ pub struct ControllerOptions {
     pub unserved_brokers: bool,
     /// Whether the operator lets the controller go on from state ZK_GOVERNED.
     pub overrule_zk_governed: bool,
+    /// Whether the operator accepts that one side of a partition that has had two leaders loses its messages.
+    pub accepts_loss: bool,
     /// The brokers' `inter.broker.protocol.version`, as given by the operator, because `/brokers/ids` does not contain
     /// it.
     pub inter_broker_protocol: Option<MetadataVersion>,
@@ -55,6 +57,7 @@ impl ControllerOptions {
             metadata_version: MetadataVersion::LATEST_PRODUCTION,
             unserved_brokers: false,
             overrule_zk_governed: false,
+            accepts_loss: false,
             inter_broker_protocol: None,
             deletions_share_max: None,
             peers: None,

@@ -210,6 +210,7 @@ impl Controller {
             metadata_version,
             unserved_brokers,
             overrule_zk_governed,
+            accepts_loss,
             inter_broker_protocol,
             deletions_share_max,
             peers,
@@ -268,6 +269,7 @@ impl Controller {
             // Brokers without migration settings write to ZooKeeper without asking a controller.
             brokers_write: among_brokers.is_some(),
             watermark: log.zookeeper_watermark(),
+            accepts_loss,
             ..store_options(&settings, quorum, metadata_version, deletions_share_max)
         };
         let store = Arc::new(ZkStore::new(Arc::clone(&connector), store_options.clone()));

@@ -62,6 +62,9 @@ pub struct ZkStoreOptions {
     /// A full sync is refused if it would delete more than this share of ZooKeeper's topics (0 to 1). A share of 1
     /// allows everything.
     pub deletions_share_max: f64,
+    /// Whether a full sync may settle a partition that has had one leader in the log and another in ZooKeeper, although
+    /// one of them then truncates messages that it has acknowledged. Otherwise it fails, and names the partition.
+    pub accepts_loss: bool,
     /// Returns the current time. It only matters for the age of change notifications.
     pub now: fn() -> TimestampMs,
     /// The most that ZooKeeper has confirmed. The store raises it, and compares ZooKeeper with it at each claim. To
@@ -90,6 +93,7 @@ impl ZkStoreOptions {
             secure: false,
             request_size_max: REQUEST_SIZE_MAX_DEFAULT,
             deletions_share_max: 0.2,
+            accepts_loss: false,
             now: system_time,
             watermark: watch::Sender::new(None),
         }
@@ -328,6 +332,7 @@ impl MetadataStore for ZkStore {
             held_back: Arc::clone(&self.held_back),
             loaded: Arc::clone(&self.loaded),
             overrules: matches!(waiting.expected, Expected::LogOverruling(_)),
+            accepts_loss: self.options.accepts_loss,
             restore: Arc::clone(&self.restore),
             shared: noticed.clone(),
             now: self.options.now,

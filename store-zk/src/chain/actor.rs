@@ -46,6 +46,7 @@ pub(crate) struct ActorOptions {
     pub(crate) loaded: Arc<AtomicBool>,
     /// Whether the claim overruled another controller, whose partitions the log has to take over.
     pub(crate) overrules: bool,
+    pub(crate) accepts_loss: bool,
     pub(crate) restore: Arc<RestoreFlags>,
     /// Signals that brokers may have written settings, if ZooKeeper decides the settings.
     pub(crate) shared: Option<Arc<Notify>>,

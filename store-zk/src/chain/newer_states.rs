@@ -10,9 +10,9 @@
 //! | a topic with another id | replaced | taken over, unless ZooKeeper went back in time |
 //!
 //! If our controllers were cut off from ZooKeeper, brokers in KRaft mode may have gone on with a partition among
-//! themselves, while the other controller gave it to the rest. Then epochs say nothing about which side has acknowledged
-//! messages, so after overruling the larger ISR counts: with `min.insync.replicas` above half of the replicas, the smaller
-//! one could not acknowledge any.
+//! themselves, while the other controller gave it to a replica that had dropped out. Each side may then have acknowledged
+//! messages that the other lacks, and nothing in the metadata says which. Such a partition is *disputed*, and a sync
+//! stops at it unless the operator accepts the loss. Then the side with the larger ISR goes on.
 //!
 //! A partition that both have gets epochs above those of both, because some brokers know the one side, some the other,
 //! and each ignores what is not newer than its own.
@@ -78,6 +78,37 @@ pub(super) fn records_to_take_over(
     Ok(newer.collect())
 }
 
+/// Describes each disputed partition of the topic with these znodes: ZooKeeper's leader is not in the log's ISR, and a
+/// broker in KRaft mode is, which has not followed the other controller and so still has its messages. For a side that
+/// has no leader now, the broker that is left in its ISR stands in.
+///
+/// # Errors
+/// The topic can't be imported.
+pub(super) fn disputed_partitions(
+    name: &str,
+    znodes: &Znodes,
+    image: &MetadataImage,
+    context: &ImportContext,
+    scope: Scope,
+) -> Result<Vec<String>, ImportError> {
+    let Some(topic_id) = image.topics().id(name) else { return Ok(Vec::new()) };
+    let disputed = import(name, znodes, context, topic_id)?.into_iter().filter_map(|record| {
+        let MetadataRecord::Partition(found) = record.record else { return None };
+        let own = image.topics().partition(found.topic_id, found.partition_id)?;
+        let theirs = found.leader.known().or(found.isr.first().copied())?;
+        let mut candidates = own.leader.iter().chain(own.isr.iter());
+        let ours = candidates.find(|id| is_in_kraft_mode(**id, image))?;
+        let counts = scope != Scope::HigherLeaderEpochs || found.leader_epoch > own.leader_epoch;
+        (counts && !own.isr.contains(&theirs))
+            .then(|| format!("{name}-{} (broker {ours} in the log, broker {theirs} in ZooKeeper)", found.partition_id))
+    });
+    Ok(disputed.collect())
+}
+
+fn is_in_kraft_mode(broker: NodeId, image: &MetadataImage) -> bool {
+    image.cluster().broker(broker).is_some_and(|it| !it.is_migrating_zk_broker)
+}
+
 fn import(
     name: &str,
     znodes: &Znodes,
@@ -104,9 +135,8 @@ fn import(
 /// Whether the log's ISR has only brokers in KRaft mode, which the other controller took for dead, and ZooKeeper has no
 /// leader among them.
 fn is_split(found: &PartitionRecord, own: &PartitionRegistration, image: &MetadataImage) -> bool {
-    let is_in_kraft_mode = |id: &NodeId| image.cluster().broker(*id).is_some_and(|it| !it.is_migrating_zk_broker);
     let is_apart = found.leader.known().is_none() || !found.isr.iter().any(|id| own.isr.contains(id));
-    own.leader.is_some() && own.isr.iter().all(is_in_kraft_mode) && is_apart
+    own.leader.is_some() && own.isr.iter().all(|id| is_in_kraft_mode(*id, image)) && is_apart
 }
 
 /// The side that goes on, with ZooKeeper's epochs; `None` if that is the log, and its leader epoch is the higher one.

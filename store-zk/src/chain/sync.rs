@@ -18,7 +18,7 @@ use metadata_core::store::SyncReport;
 use super::actor::{Actor, Tag};
 use super::batch::{OPS_PER_MULTI_MAX, zk_op};
 use super::held_back::{self, Change};
-use super::newer_states::{Scope, records_to_take_over};
+use super::newer_states::{Scope, disputed_partitions, records_to_take_over};
 use super::shared::{expected, only_settings};
 use super::window::Failure;
 use crate::client::{UnknownCause, ZkOp};
@@ -64,6 +64,27 @@ struct Progress {
 struct Pending {
     ops: Vec<ZkOp>,
     bytes: usize,
+}
+
+/// What another controller has made of a topic.
+#[derive(Default)]
+struct NewerPartitions {
+    /// What the log lacks.
+    records: Vec<VersionedRecord>,
+    /// A description of each partition that has had a leader on either side.
+    disputed: Vec<String>,
+}
+
+fn refuse_disputed(partitions: &[String]) -> Error {
+    let some = partitions.iter().take(5).cloned().collect::<Vec<_>>().join(", ");
+    let message = format!(
+        "partitions have had two leaders, and each may have acknowledged messages that the other lacks ({} in all, each \
+         named in a warning): {some}. Going on truncates one side. Stop their producers, save the messages of both \
+         leaders as \"If /controller was deleted\" in docs/claim.md describes, then start with \
+         --overrule-zk-governed --despite-loss",
+        partitions.len()
+    );
+    Error::not_applied(ErrorKind::Invalid, message)
 }
 
 impl Actor {
@@ -135,7 +156,7 @@ impl Actor {
         let projector = Projector::new(image, &context);
         let reader = self.reader();
         let (mut compared, mut warnings, mut left_out) = (0, Vec::new(), HashSet::new());
-        let mut ahead = Vec::new();
+        let (mut ahead, mut disputed) = (Vec::new(), Vec::new());
         let import = self.import_context(image);
         sync.report.unrepresentable = projector.unrepresentable();
 
@@ -182,9 +203,16 @@ impl Actor {
                     }
                     let plan = plan_sync(&projector, entity, &actual);
                     let newer = self.newer_partitions(entity, &plan, &actual, image).map_err(Trouble::Stop)?;
-                    if !newer.is_empty() {
+                    for partition in &newer.disputed {
+                        tracing::warn!("{partition} has had two leaders: going on truncates the messages of one");
+                    }
+                    if !newer.disputed.is_empty() && !self.options.accepts_loss {
+                        disputed.extend(newer.disputed);
+                        continue;
+                    }
+                    if !newer.records.is_empty() {
                         tracing::warn!(%entity, "another controller has changed it in ZooKeeper: adding that to the log");
-                        ahead.extend(newer);
+                        ahead.extend(newer.records);
                         continue;
                     }
                     compared += plan.compared;
@@ -216,6 +244,10 @@ impl Actor {
         self.write_pending(&running, &mut pending, sync).await?;
         self.left_out = left_out;
         self.tell_left_out();
+        if !disputed.is_empty() {
+            self.flush().await?;
+            return Err(Trouble::Stop(refuse_disputed(&disputed)));
+        }
         if ahead.is_empty() {
             let mut done = self.marker(self.sync_state(), image.position(), None, 0, false);
             if let Some(chain) = done.chain.as_mut().filter(|_| repairs) {
@@ -237,19 +269,23 @@ impl Actor {
         plan: &SyncPlan,
         actual: &BTreeMap<String, Znode>,
         image: &MetadataImage,
-    ) -> Result<Vec<VersionedRecord>> {
+    ) -> Result<NewerPartitions> {
         let overrules = self.options.overrules;
-        let Entity::Topic(name) = entity else { return Ok(Vec::new()) };
+        let Entity::Topic(name) = entity else { return Ok(NewerPartitions::default()) };
         if !plan.has_newer_state && (!overrules || plan.ops.is_empty()) {
-            return Ok(Vec::new());
+            return Ok(NewerPartitions::default());
         }
         let scope =
             if overrules { Scope::Overruling { is_restored: self.is_restored() } } else { Scope::HigherLeaderEpochs };
         let spare_id = derived_topic_id(&format!("{} at {}", self.claimant.quorum.cluster_id, image.position()), name);
-        match records_to_take_over(name, actual, image, &self.import_context(image), scope, spare_id) {
-            Ok(records) => Ok(records),
+        let context = self.import_context(image);
+        let newer = records_to_take_over(name, actual, image, &context, scope, spare_id).and_then(|records| {
+            Ok(NewerPartitions { records, disputed: disputed_partitions(name, actual, image, &context, scope)? })
+        });
+        match newer {
+            Ok(newer) => Ok(newer),
             // The plan leaves the newer state alone, warns of it, and repairs the rest, so the next sync can import it.
-            Err(_) if !overrules => Ok(Vec::new()),
+            Err(_) if !overrules => Ok(NewerPartitions::default()),
             Err(error) => Err(Error::not_applied(
                 ErrorKind::Invalid,
                 format!("the leaders that {entity} has in ZooKeeper can't be taken over: {error}"),

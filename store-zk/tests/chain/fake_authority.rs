@@ -134,8 +134,47 @@ async fn overruling_keeps_the_leaders_and_isrs_that_brokers_have_followed() {
     }
 }
 
+/// Changes the ISR of `orders` `changes` times, which ZooKeeper does not learn. Broker 2 stays its leader.
+fn shrink_unseen(image: &MetadataImage, isr: &[i32], in_kraft_mode: &[i32], changes: usize) -> MetadataImage {
+    let register =
+        |id: &i32| VersionedRecord::new(RegisterBrokerRecord { broker_id: NodeId(*id), ..Default::default() }, 3);
+    let isr = Some(isr.iter().copied().map(NodeId).collect());
+    let (topic_id, partition_id) = (topic_id(1), PartitionId(0));
+    let shrink = PartitionChangeRecord { topic_id, partition_id, leader: NodeId(2), isr, ..Default::default() };
+    let records = in_kraft_mode.iter().map(register).chain(vec![VersionedRecord::new(shrink, 0); changes]);
+    batch(image, records.collect()).after
+}
+
 #[tokio::test(start_paused = true)]
-async fn where_both_sides_went_on_with_a_partition_overruling_keeps_the_larger_isr() {
+async fn a_partition_that_has_had_two_leaders_stops_the_sync_and_is_left_alone() {
+    // The log's ISR is 2 and 3, in leader epoch 2.
+    for (what, in_kraft_mode, found, is_refused) in [
+        ("a leader that had dropped out", &[2][..], state(1, 4, "1,3"), true),
+        ("the same with a lower epoch", &[2, 3], state(1, 1, "1"), true),
+        ("a leader that has every message", &[2], state(3, 4, "1,3"), false),
+        ("a leader that had dropped out, and is down now", &[2], state(-1, 4, "1"), true),
+        ("no leader, because all are in KRaft mode", &[2, 3], state(-1, 4, "3"), false),
+        ("all brokers have followed the other controller", &[], state(1, 4, "1"), false),
+    ] {
+        let (zookeeper, store) = used().await;
+        let image = shrink_unseen(&governed(&store).await.0, &[2, 3], in_kraft_mode, 1);
+        delete_controller(&zookeeper);
+        elect_broker(&zookeeper);
+        zookeeper.foreign(vec![ZkOp::set_data(STATE, found.clone(), None)]).expect("the broker's change");
+        // The second claim is that of a restart.
+        for epoch in [2, 3] {
+            let claimed = store.claim(&leader(epoch), &Expected::LogOverruling(extent(&image))).await.expect(what);
+            let refusal = store.writer(claimed).await.expect("a writer").full_sync(&image).await.err();
+            assert_eq!(refusal.is_some(), is_refused, "{what}: {refusal:?}");
+            let Some(refusal) = refusal else { break };
+            assert!(refusal.to_string().contains("orders-0 (broker 2 in the log, broker 1 in ZooKeeper)"), "{refusal}");
+            assert_eq!(zookeeper.node(STATE).expect("the state").data, found, "{what}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn if_the_loss_is_accepted_the_side_with_the_larger_isr_goes_on() {
     // The brokers in the log's ISR run in KRaft mode. Each change raises the leader epoch, which begins at 1.
     for (what, own_isr, changes, found, expected) in [
         ("ZooKeeper's, with the lower epoch", vec![2], 3, state(1, 2, "1,3"), (1, 5, vec![1, 3])),
@@ -144,15 +183,9 @@ async fn where_both_sides_went_on_with_a_partition_overruling_keeps_the_larger_i
         ("ZooKeeper has no leader", vec![2], 1, state(-1, 4, "3"), (2, 5, vec![2])),
         ("two of the same size", vec![2], 1, state(1, 4, "1"), (1, 5, vec![1])),
     ] {
-        let (zookeeper, store) = used().await;
-        let (mut image, _) = governed(&store).await;
-        let isr: Vec<_> = own_isr.into_iter().map(NodeId).collect();
-        let register =
-            |id: &NodeId| VersionedRecord::new(RegisterBrokerRecord { broker_id: *id, ..Default::default() }, 3);
-        image = batch(&image, isr.iter().map(register).collect()).after;
-        let shrink =
-            PartitionChangeRecord { topic_id: topic_id(1), leader: NodeId(2), isr: Some(isr), ..Default::default() };
-        image = batch(&image, vec![VersionedRecord::new(shrink, 0); changes]).after;
+        let (zookeeper, _) = used().await;
+        let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { accepts_loss: true, ..options() });
+        let image = shrink_unseen(&governed(&store).await.0, &own_isr, &own_isr, changes);
         let image = overrule(&zookeeper, &store, image, vec![ZkOp::set_data(STATE, found, None)]).await;
         let (leader, leader_epoch, _, isr) = orders(&image);
         assert_eq!((leader, leader_epoch, isr), expected, "{what}");

@@ -127,6 +127,10 @@ pub struct Args {
     #[arg(long)]
     overrule_zk_governed: bool,
 
+    /// With --overrule-zk-governed: go on even if a partition has had two leaders, of which one then loses messages
+    #[arg(long, requires = "overrule_zk_governed")]
+    despite_loss: bool,
+
     /// Exit with code 0 once this state is reached: dual-write, when ZooKeeper has everything
     #[arg(long, value_name = "STATE")]
     until: Option<UntilState>,
@@ -400,6 +404,7 @@ async fn start(
         metadata_version: args.new_log_version(),
         unserved_brokers: args.unserved_brokers,
         overrule_zk_governed: args.overrule_zk_governed,
+        accepts_loss: args.despite_loss,
         inter_broker_protocol: args.inter_broker_protocol,
         deletions_share_max: Some(args.max_deleted_topics_share),
         peers: args.quorum.peers(NodeId(args.node_id))?,

@@ -90,9 +90,11 @@ fn arguments(args: &Args) -> Vec<String> {
             add("--broker-listener-client-auth", auth.name().to_owned());
         }
     }
-    for (flag, given) in
-        [("--unserved-brokers", args.unserved_brokers), ("--overrule-zk-governed", args.overrule_zk_governed)]
-    {
+    for (flag, given) in [
+        ("--unserved-brokers", args.unserved_brokers),
+        ("--overrule-zk-governed", args.overrule_zk_governed),
+        ("--despite-loss", args.despite_loss),
+    ] {
         if given {
             arguments.push(flag.to_owned());
         }
