@@ -214,7 +214,7 @@ impl RollbackReport {
         }
         if !self.in_kraft_mode.is_empty() {
             lines.push(format!(
-                "refused for now: brokers {} run in KRaft mode; take them back to ZooKeeper mode first, with the migration still enabled",
+                "refused for now: brokers {} run in KRaft mode; restart them in ZooKeeper mode first, with the release and the file that they had before",
                 list(&self.in_kraft_mode)
             ));
         }

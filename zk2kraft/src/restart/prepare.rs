@@ -66,8 +66,9 @@ pub(crate) async fn prepare(
         failed(why).next("the controller writes this file when it serves brokers: start it with --broker-voters")
     })?;
     let controller = Properties::parse(&controller).map_err(|error| failed(error.to_string()))?;
-    if !checks.despite_differences {
-        shares_hidden_settings(id, old, &controller)?;
+    match shares_hidden_settings(id, old, &controller) {
+        Err(differs) if checks.despite_differences => remarks.extend_from_slice(differs.reasons()),
+        compared => compared?,
     }
     let new = in_kraft_mode(id, &old.clone().with_settings(&before.needed_at_start), &controller)
         .map_err(|error| failed(format!("the controller's configuration: {error}")))?;
