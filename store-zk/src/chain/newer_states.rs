@@ -12,7 +12,7 @@
 //! If our controllers were cut off from ZooKeeper, brokers in KRaft mode may have gone on with a partition among
 //! themselves, while the other controller gave it to a replica that had dropped out. Each side may then have acknowledged
 //! messages that the other lacks, and nothing in the metadata says which. Such a partition is *disputed*, and a sync
-//! stops at it unless the operator accepts the loss. Then the side with the larger ISR goes on.
+//! stops at it unless the operator accepts the loss. Then the log goes on only if its ISR is the larger one.
 //!
 //! A partition that both have gets epochs above those of both, because some brokers know the one side, some the other,
 //! and each ignores what is not newer than its own.
@@ -141,7 +141,7 @@ fn is_split(found: &PartitionRecord, own: &PartitionRegistration, image: &Metada
 
 /// The side that goes on, with ZooKeeper's epochs; `None` if that is the log, and its leader epoch is the higher one.
 fn winner_of_split(found: PartitionRecord, own: &PartitionRegistration, version: i16) -> Option<PartitionRecord> {
-    if found.leader.known().is_some() && (found.isr.len(), found.leader_epoch) > (own.isr.len(), own.leader_epoch) {
+    if found.leader.known().is_some() && found.isr.len() >= own.isr.len() {
         return Some(found);
     }
     (found.leader_epoch >= own.leader_epoch).then(|| PartitionRecord {

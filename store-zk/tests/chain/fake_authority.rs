@@ -181,7 +181,7 @@ async fn if_the_loss_is_accepted_the_side_with_the_larger_isr_goes_on() {
         ("the log's, with the lower epoch", vec![2, 3], 1, state(1, 4, "1"), (2, 5, vec![2, 3])),
         ("the log's, with the higher epoch", vec![2, 3], 3, state(1, 2, "1"), (2, 4, vec![2, 3])),
         ("ZooKeeper has no leader", vec![2], 1, state(-1, 4, "3"), (2, 5, vec![2])),
-        ("two of the same size", vec![2], 1, state(1, 4, "1"), (1, 5, vec![1])),
+        ("two of the same size", vec![2], 3, state(1, 4, "1"), (1, 5, vec![1])),
     ] {
         let (zookeeper, _) = used().await;
         let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { accepts_loss: true, ..options() });
