@@ -29,7 +29,6 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     ask_questions(run, &mut cluster, Stage::BeforeGo).await?;
 
     cluster.start_controllers().await?;
-    let bare = cluster.controllers.settings.clone();
     run.step("go, with a file that lacks the lines");
     let go = cluster.operator.run(&["go"]).await?;
     let shown = |(key, value): &(&str, &str)| go.text.lines().any(|line| line.trim() == format!("{key}={value}"));
@@ -45,11 +44,13 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     for id in 0..2 {
         cluster.move_to_kraft_mode(id, &["--despite-partitions"]).await?;
     }
-    run.step("the controller is restarted without the lines");
-    let complete = std::mem::replace(&mut cluster.controllers.settings, bare);
+    // With another value for one of the other settings the controller would refuse to start.
+    run.step("the controller is restarted with another num.partitions");
+    let complete = cluster.controllers.settings.clone();
+    cluster.controllers.settings.set("num.partitions", "1");
     restart_controllers(&mut cluster).await?;
     let is_unhealthy = eventually(REACTION_MAX, async || matches!(cluster.health().await, Some((503, _)))).await;
-    let is_named = cluster.operator.status().await["warnings"].to_string().contains("min.insync.replicas=2");
+    let is_named = cluster.operator.status().await["warnings"].to_string().contains("num.partitions=4");
     let seen = format!("503: {is_unhealthy}, named: {is_named}");
     run.check("/health is 503, and `status` shows the lines", is_unhealthy && is_named, seen);
     let finalize = cluster.operator.run(&["finalize", "--dry-run"]).await?;
