@@ -16,7 +16,7 @@ use std::fmt;
 
 use super::role::Role;
 use super::values::{
-    ACCEPT_PREFIX, ALLOW_EVERYONE, AUTHORIZER, ClusterSettings, SETTINGS, SUPER_USERS, Setting, Value, display,
+    ACCEPT_PREFIX, ALLOW_EVERYONE, AUTHORIZER, ClusterSettings, ComparedSetting, SETTINGS, SUPER_USERS, Value, display,
     split_users,
 };
 use crate::kraft_mode::removed::advice;
@@ -91,7 +91,7 @@ struct Group<'a, B> {
 }
 
 fn compare_setting<B: Clone>(
-    setting: &Setting,
+    setting: &ComparedSetting,
     brokers: &[(B, &ClusterSettings)],
     controllers: &ClusterSettings,
 ) -> Option<Mismatch<B>> {
@@ -127,7 +127,7 @@ fn compare_setting<B: Clone>(
 }
 
 /// Whether this broker's value of the setting has any effect.
-fn applies(setting: &Setting, broker: &ClusterSettings, controllers: &ClusterSettings) -> bool {
+fn applies(setting: &ComparedSetting, broker: &ClusterSettings, controllers: &ClusterSettings) -> bool {
     if [AUTHORIZER, SUPER_USERS, ALLOW_EVERYONE].contains(&setting.name) {
         let Some(authorizer) = SETTINGS.iter().find(|it| it.name == AUTHORIZER) else { return true };
         let is_declined = controllers.value(authorizer).written == Some("");
@@ -140,7 +140,7 @@ fn applies(setting: &Setting, broker: &ClusterSettings, controllers: &ClusterSet
 }
 
 /// The largest group is first.
-fn group_by_value<'a, B: Clone>(setting: &Setting, brokers: &[&(B, &'a ClusterSettings)]) -> Vec<Group<'a, B>> {
+fn group_by_value<'a, B: Clone>(setting: &ComparedSetting, brokers: &[&(B, &'a ClusterSettings)]) -> Vec<Group<'a, B>> {
     let mut groups = BTreeMap::new();
     for (id, broker) in brokers {
         let value = broker.value(setting);
@@ -160,7 +160,7 @@ fn disagree<B>(groups: &[Group<'_, B>]) -> bool {
     known > 1 || (groups.len() > 1 && groups.iter().any(|group| group.value.key.is_none()))
 }
 
-fn differs(setting: &Setting, theirs: &Value<'_>, ours: &Value<'_>) -> bool {
+fn differs(setting: &ComparedSetting, theirs: &Value<'_>, ours: &Value<'_>) -> bool {
     let may_be_hidden = setting.role == Role::Hidden || theirs.normalized.is_none();
     let is_missing = may_be_hidden && theirs.key.is_some() && ours.key.is_none();
     is_missing || matches!((&theirs.normalized, &ours.normalized), (Some(theirs), Some(ours)) if theirs != ours)
@@ -168,7 +168,7 @@ fn differs(setting: &Setting, theirs: &Value<'_>, ours: &Value<'_>) -> bool {
 
 /// How the controllers get the value `theirs`. The line is spelled as in the brokers' files, unless the controllers
 /// have a synonym that would override it.
-fn fix_to(setting: &Setting, theirs: &Value<'_>, ours: &Value<'_>) -> Fix {
+fn fix_to(setting: &ComparedSetting, theirs: &Value<'_>, ours: &Value<'_>) -> Fix {
     let rank = |key: Option<&str>| setting.keys.iter().position(|it| Some(*it) == key).unwrap_or(usize::MAX);
     match (theirs.key, theirs.written, theirs.normalized.as_deref()) {
         (None, _, Some("")) | (Some(_), Some(""), _) if ours.key.is_some() => {

@@ -27,18 +27,19 @@ const FALLBACKS: [[&str; 2]; 3] = [
 ];
 
 /// Every compared setting once, under the first of its names.
-pub(super) static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
-    let all = roles().filter(|row| row.role.is_compared()).map(|row| Setting::named(row.name, row.role));
-    let all: Vec<Setting> = all.collect();
+pub(super) static SETTINGS: LazyLock<Vec<ComparedSetting>> = LazyLock::new(|| {
+    let all = roles().filter(|row| row.role.is_compared()).map(|row| ComparedSetting::named(row.name, row.role));
+    let all: Vec<ComparedSetting> = all.collect();
     let synonyms = all.iter().flat_map(|setting| setting.keys.iter().skip(1)).copied();
     // Topics have a config of their own for this one.
     let synonyms: BTreeSet<&str> = synonyms.filter(|key| *key != TIMESTAMP_DIFFERENCE).collect();
     all.into_iter().filter(|setting| !synonyms.contains(setting.name)).collect()
 });
 
-/// A compared setting. It may have several keys, such as `log.retention.ms` and `log.retention.hours`.
+/// A setting that brokers and controllers must agree on. It may have several keys, such as `log.retention.ms` and
+/// `log.retention.hours`.
 #[derive(Debug)]
-pub(super) struct Setting {
+pub(super) struct ComparedSetting {
     pub(super) name: &'static str,
     pub(super) role: Role,
     /// The name, then its synonyms. The first one that is set applies.
@@ -47,7 +48,7 @@ pub(super) struct Setting {
     pub(super) default: String,
 }
 
-impl Setting {
+impl ComparedSetting {
     fn named(name: &'static str, role: Role) -> Self {
         let inherited = ConfigDefs::topic().iter().find(|def| def.synonyms.first() == Some(&name));
         let keys = match FALLBACKS.iter().find(|keys| keys[0] == name) {
@@ -202,13 +203,13 @@ impl ClusterSettings {
         values.chain(self.accepted.iter().map(|name| (format!("{ACCEPT_PREFIX}{name}"), "true".to_owned()))).collect()
     }
 
-    pub(super) fn value(&self, setting: &Setting) -> Value<'_> {
+    pub(super) fn value(&self, setting: &ComparedSetting) -> Value<'_> {
         setting.value_in(&self.entries)
     }
 
     /// Whether this broker overrides a dynamic default of the cluster with another value. Controllers follow that
     /// default, whatever their file says.
-    pub(super) fn overrides_cluster_default(&self, setting: &Setting) -> bool {
+    pub(super) fn overrides_cluster_default(&self, setting: &ComparedSetting) -> bool {
         let default = setting.value_in(&self.cluster_defaults);
         self.overrides.contains(setting.name)
             && default.key.is_some()
@@ -216,14 +217,14 @@ impl ClusterSettings {
     }
 
     /// Whether the file sets a value, and accepts that brokers have another one.
-    pub(super) fn accepts(&self, setting: &Setting) -> bool {
+    pub(super) fn accepts(&self, setting: &ComparedSetting) -> bool {
         let is_set = self.value(setting).written.is_some_and(|value| !value.is_empty());
         is_set && setting.keys.iter().any(|key| self.accepted.contains(*key))
     }
 }
 
 /// A normalized value for messages.
-pub(super) fn display(setting: &Setting, normalized: Option<String>) -> String {
+pub(super) fn display(setting: &ComparedSetting, normalized: Option<String>) -> String {
     match normalized {
         Some(value) if value.is_empty() => "none".to_owned(),
         Some(value) if !is_secret(setting.name) => value,
