@@ -182,8 +182,7 @@ pub struct Controller {
     /// The Apache Kafka controller that would replace this one.
     pub(crate) successor: Option<Successor>,
     settings: ZkSettings,
-    _attended: [Option<Attended>; 6],
-    _comparing_settings: Option<Attended>,
+    _attended: [Option<Attended>; 7],
     /// Answers brokers, until the controller stops.
     serving: std::sync::Mutex<Option<(Serving, Attended)>>,
 }
@@ -437,7 +436,6 @@ impl Controller {
             connector,
             restarts,
             settings_check,
-            _comparing_settings: comparing_settings,
             permits: Permits::default(),
             scrapers: Scrapers::default(),
             successor,
@@ -449,6 +447,7 @@ impl Controller {
                 opening_again,
                 taking_over,
                 observing,
+                comparing_settings,
             ],
         })
     }
