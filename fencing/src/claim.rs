@@ -22,6 +22,7 @@
 //! | any | KRaft epoch of one of our voters | none | MIGRATION | claim, create the marker, full sync |
 //! | any | anything else | none | MIGRATION | refuse: governed elsewhere |
 //! | other version than the marker's | any | ours | MIGRATION | refuse: governed elsewhere |
+//! | as the marker says | any | ours, an earlier leader has not finished overruling | MIGRATION | refuse: governed elsewhere |
 //! | as the marker says | any | ours, nothing written yet | MIGRATION | claim, full sync |
 //! | as the marker says | any | ours, not in our log | MIGRATION | refuse: the marker is ahead of the log |
 //! | as the marker says | any | ours, sync running or other planning code | MIGRATION | claim, full sync |
@@ -86,6 +87,8 @@ pub enum SyncState {
     Copied,
     /// A full sync is unfinished or has never run, or something was left out because it was too large for a request.
     Running,
+    /// As [`Self::Running`], and the content has changes of another controller that the log has yet to take over.
+    Overruling,
     /// The content matches the position, plus the first ops of the batch in progress.
     Done,
 }
@@ -177,6 +180,9 @@ pub struct ClaimPlan {
     pub next: AfterClaim,
     /// How far ZooKeeper is written (exclusive end).
     pub position: Position,
+    /// Whether another controller was active whose changes the log lacks. The operator's permission alone does not make
+    /// this true.
+    pub overrules: bool,
 }
 
 /// Why a claim is not attempted.
@@ -357,6 +363,13 @@ pub fn decide_claim(
             (fenced, _, _) => fenced,
         })?;
     newest_leader(writer, own)?;
+    let ours = governed_by_us(facts, controller_epoch, own, voters);
+    let is_resumed = facts.marker.as_ref().is_some_and(|marker| marker.sync == SyncState::Overruling);
+    let overrules = match expected {
+        Expected::Nothing => false,
+        Expected::Log(_) => ours.map(|()| is_resumed)?,
+        Expected::LogOverruling(_) => ours.is_err() || is_resumed,
+    };
     let (next, position) = match (expected, &facts.marker) {
         (Expected::Nothing, None) => (AfterClaim::Copy, Position::START),
         (Expected::Nothing, Some(marker)) if !marker.copy_is_complete() => (AfterClaim::Copy, Position::START),
@@ -366,25 +379,12 @@ pub fn decide_claim(
                 reason: "but this log has copied nothing yet".to_owned(),
             });
         }
-        (Expected::Log(_), None) => {
-            held_by_us(facts.controller, voters)?;
-            (AfterClaim::FullSync, Position::START)
-        }
-        (Expected::LogOverruling(_), None) => (AfterClaim::FullSync, Position::START),
+        (Expected::Log(_) | Expected::LogOverruling(_), None) => (AfterClaim::FullSync, Position::START),
         (Expected::LogOverruling(extent), Some(marker)) => {
             in_log(marker, extent)?;
             (AfterClaim::FullSync, marker.position)
         }
         (Expected::Log(extent), Some(marker)) => {
-            if marker.epoch_zk_version != Some(controller_epoch.zk_version) {
-                return Err(ClaimRefusal::GovernedElsewhere {
-                    reason: format!(
-                        "/controller_epoch has version {}, but our last claim left it at {}",
-                        controller_epoch.zk_version,
-                        marker.epoch_zk_version.map_or_else(|| "no version".to_owned(), |v| v.to_string()),
-                    ),
-                });
-            }
             in_log(marker, extent)?;
             let resumable =
                 marker.sync == SyncState::Done && marker.projection == projection && marker.position != Position::START;
@@ -392,7 +392,31 @@ pub fn decide_claim(
         }
     };
     let marker = facts.marker.as_ref().map_or(MarkerStep::Create, |marker| MarkerStep::Set(marker.zk_version));
-    Ok(ClaimPlan { controller_epoch, controller, marker, next, position })
+    Ok(ClaimPlan { controller_epoch, controller, marker, next, position, overrules })
+}
+
+/// Refuses a ZooKeeper that may have changes of another controller.
+fn governed_by_us(
+    facts: &ZkFacts,
+    controller_epoch: ObservedControllerEpoch,
+    own: &KraftLeadership,
+    voters: &BTreeSet<NodeId>,
+) -> Result<(), ClaimRefusal> {
+    let Some(marker) = &facts.marker else { return held_by_us(facts.controller, voters) };
+    // The leader that has the operator's permission claims again without it after a lost session.
+    let is_own = marker.writer.is_some_and(|writer| (writer.id, writer.epoch) == (own.id, own.epoch));
+    let reason = if marker.epoch_zk_version != Some(controller_epoch.zk_version) {
+        format!(
+            "/controller_epoch has version {}, but our last claim left it at {}",
+            controller_epoch.zk_version,
+            marker.epoch_zk_version.map_or_else(|| "no version".to_owned(), |v| v.to_string()),
+        )
+    } else if marker.sync == SyncState::Overruling && !is_own {
+        "an earlier leader began to overrule it, and did not finish".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(ClaimRefusal::GovernedElsewhere { reason })
 }
 
 /// The epochs of a log only rise, and each start of this controller begins a new one. So our own id with an epoch that

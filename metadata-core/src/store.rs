@@ -340,6 +340,16 @@ pub trait StoreWriter: Send {
     /// as for [`Self::submit`].
     async fn full_sync(&mut self, image: &MetadataImage) -> Result<SyncReport>;
 
+    /// The full sync after a claim with [`Expected::LogOverruling`]. `base` is the log's image at the claimed position,
+    /// the last state that both sides had; `None` if the log no longer has it. With it a store can tell which partitions
+    /// both sides have changed since. By default it is ignored.
+    ///
+    /// # Errors
+    /// As for [`Self::full_sync`]; `Invalid` also if going on may truncate acknowledged messages.
+    async fn overrule(&mut self, image: &MetadataImage, _base: Option<&MetadataImage>) -> Result<SyncReport> {
+        self.full_sync(image).await
+    }
+
     /// Removes what only protects the claim from operators, because the migration is about to be finalized. The claim
     /// still holds, and the next one protects itself again. By default there is nothing to remove.
     ///

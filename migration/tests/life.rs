@@ -652,6 +652,21 @@ async fn while_another_controller_is_overruled_no_broker_is_served_before_the_en
     end(handle, task).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_follower_does_not_keep_its_permission_to_overrule_for_days() {
+    let mut cluster = Cluster::holding(&MetadataImage::empty());
+    cluster.migrated().await;
+    cluster.options.overrule_zk_governed = true;
+    cluster.log.elect(NodeId(CONTROLLER.0 + 1));
+    let (handle, task) = cluster.start(Service::None);
+    tokio::time::sleep(Duration::from_secs(2 * 3600)).await;
+    let syncs = cluster.calls.count("full_sync");
+    cluster.log.elect(CONTROLLER);
+    reach(&handle, |status| status.state == State::DualWrite).await;
+    assert_eq!(cluster.calls.count("full_sync"), syncs, "it has only resumed");
+    end(handle, task).await;
+}
+
 /// Brokers that have a controller report ISR changes all the time.
 #[tokio::test(start_paused = true)]
 async fn what_others_have_changed_is_taken_over_although_leaders_change_meanwhile() {

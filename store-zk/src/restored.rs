@@ -44,7 +44,11 @@ pub(crate) fn went_back(
     let Some(confirmed) = confirmed.filter(|_| *expected != Expected::Nothing) else { return false };
     let is_behind = match marker {
         // A claim has replaced a marker that was deleted by hand.
-        Some(Marker { position: Position::START, chain: Some(chain), .. }) if chain.sync == SyncState::Running => false,
+        Some(Marker { position: Position::START, chain: Some(chain), .. })
+            if matches!(chain.sync, SyncState::Running | SyncState::Overruling) =>
+        {
+            false
+        }
         Some(marker) => marker.position.end_offset < confirmed.end_offset,
         // Without permission the claim only succeeds while `/controller` is still ours. With it, this may be a backup
         // from before the takeover, in which brokers have raised the epoch since.

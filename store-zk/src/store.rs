@@ -331,7 +331,7 @@ impl MetadataStore for ZkStore {
             left_out: Arc::clone(&self.left_out),
             held_back: Arc::clone(&self.held_back),
             loaded: Arc::clone(&self.loaded),
-            overrules: matches!(waiting.expected, Expected::LogOverruling(_)),
+            overrules: held.chain().is_some_and(|chain| chain.sync == fencing::SyncState::Overruling),
             accepts_loss: self.options.accepts_loss,
             restore: Arc::clone(&self.restore),
             shared: noticed.clone(),

@@ -223,6 +223,13 @@ impl StoreWriter for MeasuredWriter {
         Ok(report)
     }
 
+    async fn overrule(&mut self, image: &MetadataImage, base: Option<&MetadataImage>) -> Result<SyncReport> {
+        let start = Instant::now();
+        let report = self.inner.overrule(image, base).await?;
+        self.full_syncs.note(start.elapsed());
+        Ok(report)
+    }
+
     async fn prepare_finalization(&mut self) -> Result<()> {
         self.inner.prepare_finalization().await
     }

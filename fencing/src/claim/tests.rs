@@ -296,6 +296,25 @@ fn the_operators_word_leads_out_of_governed_elsewhere_and_out_of_nothing_else() 
 }
 
 #[test]
+fn overruling_needs_the_operators_word_until_it_is_finished_and_another_controller_to_begin_with() {
+    let Expected::Log(extent) = log() else { panic!("a log") };
+    let word = Expected::LogOverruling(extent);
+    let unfinished = |id, epoch| written_by(id, epoch, None).map(|it| Marker { sync: SyncState::Overruling, ..it });
+    let governed = Some(Marker { epoch_zk_version: Some(ZkVersion(8)), ..marker(Some(150)) });
+    for (what, marker, expected, overrules) in [
+        ("another controller was active", governed, &word, Ok(true)),
+        ("none was", Some(marker(Some(150))), &word, Ok(false)),
+        ("an earlier leader was interrupted", unfinished(3001, 4), &word, Ok(true)),
+        ("the same without the word", unfinished(3001, 4), &log(), Err(ErrorKind::GovernedElsewhere)),
+        ("a restart without the word", unfinished(3000, 4), &log(), Err(ErrorKind::GovernedElsewhere)),
+        ("the same leader in a new session", unfinished(3000, 5), &log(), Ok(true)),
+    ] {
+        let decided = decide(facts(None, marker), expected);
+        assert_eq!(decided.map(|plan| plan.overrules).map_err(|refusal| refusal.kind()), overrules, "{what}");
+    }
+}
+
+#[test]
 fn every_refusal_names_the_next_step_or_the_reason() {
     let refusals = [
         ClaimRefusal::NoKafkaCluster.to_string(),

@@ -167,6 +167,7 @@ impl Migration {
                 acknowledged: Acknowledged::default(),
                 turns: Arc::new(Mutex::new(turns)),
                 overrules: Arc::new(AtomicBool::new(options.overrule_zk_governed)),
+                started: tokio::time::Instant::now(),
                 mends: Arc::clone(&handle.mends),
             },
             options,

@@ -67,7 +67,8 @@ pub struct MigrationOptions {
     /// compared.
     pub zookeeper_fingerprint: Option<ZooKeeperFingerprint>,
     /// Permission by the operator to leave ZK_GOVERNED: claim ZooKeeper although another controller was active since,
-    /// and lose the changes made there. It is valid for one claim, the next that succeeds.
+    /// and take over its leaders, ISRs and new topics. It lasts until that is done, but only for a leadership that begins
+    /// within an hour of the start.
     pub overrule_zk_governed: bool,
     /// How long a leader may be cut off from ZooKeeper before it resigns, if another voter reaches ZooKeeper: see
     /// [`should_resign`](crate::resignation::should_resign).

@@ -42,11 +42,17 @@ const TAKEOVERS_MAX: u32 = 10;
 /// reach an unavailable ZooKeeper takes longer than a broker's session lasts.
 const FIRST_LOOK_MAX: Duration = Duration::from_secs(5);
 
+/// How long after its start a controller may begin to lead with the permission to overrule. A follower never uses its
+/// permission up, and must not apply it to another incident days later.
+const OVERRULING_PERMITTED_FOR: Duration = Duration::from_secs(3600);
+
 /// What each order passes on to the next: the writer of the present claim, and the image that ZooKeeper then holds.
 #[derive(Default)]
 pub(super) struct Claim {
     writer: Option<Box<dyn StoreWriter>>,
     image: Option<MetadataImage>,
+    /// While another controller is overruled: the image that ZooKeeper had from this log before that one was active.
+    base: Option<MetadataImage>,
 }
 
 /// An order under way: its result is the answer, and the claim to go on with.
@@ -70,6 +76,8 @@ pub(super) struct Shared {
     pub(super) turns: Arc<Mutex<mpsc::Receiver<TurnRequest>>>,
     /// The operator's permission to leave ZK_GOVERNED, until the log has what the other controller wrote.
     pub(super) overrules: Arc<AtomicBool>,
+    /// When the migration began to run.
+    pub(super) started: tokio::time::Instant,
     /// Whether an operator requested a full sync, until one has been done.
     pub(super) mends: Arc<watch::Sender<bool>>,
 }
@@ -105,6 +113,9 @@ impl Shared {
         options: &MigrationOptions,
         first: bool,
     ) -> Work {
+        if first && self.started.elapsed() > OVERRULING_PERMITTED_FOR {
+            self.overrules.store(false, Ordering::Relaxed);
+        }
         let (options, look_max) = (options.clone(), if first { FIRST_LOOK_MAX } else { Duration::MAX });
         Box::pin(async move { (event(self.facts(leadership, &options, look_max).await.map(Event::Surveyed)), claim) })
     }
@@ -249,8 +260,10 @@ impl Shared {
                 claimed.batch_end = None;
             }
         }
+        let overrules = matches!(expected, Expected::LogOverruling(_));
+        let base = if overrules { image_at(&*self.log, claimed.position).await? } else { None };
         let writer = self.zookeeper.writer(claimed).await?;
-        Ok((claimed, Claim { writer: Some(writer), image }))
+        Ok((claimed, Claim { writer: Some(writer), image, base }))
     }
 
     /// The order to copy.
@@ -283,15 +296,19 @@ impl Shared {
                 let (mut written, mut deleted) = (0, 0);
                 for _ in 0..TAKEOVERS_MAX {
                     let now = self.image_of(leadership).await?;
-                    // Once the sync is done, the next dual-write continues from here.
-                    self.log.hold(now.position().end_offset);
-                    let mut report = writer.full_sync(&now).await?;
+                    // Once the sync is done, the next dual-write continues from here. If overruling is refused, the
+                    // next attempt needs the base again.
+                    self.log.hold(claim.base.as_ref().unwrap_or(&now).position().end_offset);
+                    let mut report = match self.is_overruling() {
+                        true => writer.overrule(&now, claim.base.as_ref()).await?,
+                        false => writer.full_sync(&now).await?,
+                    };
                     let ahead = std::mem::take(&mut report.ahead);
                     (written, deleted) = (written + report.written, deleted + report.deleted);
                     if ahead.is_empty() {
                         self.mends.send_replace(false);
                         self.acknowledged.keep(now.clone());
-                        claim.image = Some(now);
+                        (claim.image, claim.base) = (Some(now), None);
                         return Ok(Event::Synced(SyncReport { written, deleted, ..report }));
                     }
                     self.take_over(ahead, &now, leadership).await?;

@@ -198,9 +198,9 @@ impl Actor {
                 let result = self.barrier().await;
                 let _ = answer.send(result);
             }
-            Command::FullSync { image, answer } => {
+            Command::FullSync { image, base, answer } => {
                 self.settle_all().await;
-                let result = self.full_sync(&image).await;
+                let result = self.full_sync(&image, base.as_deref()).await;
                 self.publish();
                 let _ = answer.send(result);
             }
@@ -406,7 +406,7 @@ impl Actor {
                 quorum: self.claimant.quorum.clone(),
                 epoch_zk_version: self.zk.epoch_zk_version,
                 epoch_began: self.chain().and_then(|chain| chain.epoch_began),
-                sync,
+                sync: if self.options.overrules { SyncState::Overruling } else { sync },
                 batch_end: batch_end.map(|end| end.end_offset),
                 next_op,
                 notify,

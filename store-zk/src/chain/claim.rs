@@ -262,6 +262,7 @@ fn claimed_marker(
             sync: match plan.next {
                 AfterClaim::Resume => SyncState::Done,
                 AfterClaim::Copy => SyncState::Copied,
+                AfterClaim::FullSync if plan.overrules => SyncState::Overruling,
                 AfterClaim::FullSync if was_copied => SyncState::Copied,
                 AfterClaim::FullSync => SyncState::Running,
             },

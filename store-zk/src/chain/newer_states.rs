@@ -9,9 +9,9 @@
 //! | a topic or partition that the log lacks | deleted | taken over, unless it is marked for deletion |
 //! | a topic with another id | replaced | taken over, unless ZooKeeper went back in time |
 //!
-//! If our controllers were cut off from ZooKeeper, brokers in KRaft mode may have gone on with a partition among
-//! themselves, while the other controller gave it to a replica that had dropped out. Each side may then have acknowledged
-//! messages that the other lacks, and nothing in the metadata says which. Such a partition is *disputed*, and a sync
+//! If our controllers were cut off from ZooKeeper, they may have gone on with a partition while the other controller,
+//! which did not know that, gave it to a replica that had dropped out. Each side may then have acknowledged messages that
+//! the other lacks, and nothing in the metadata says which. Such a partition is *disputed* ([`is_disputed`]), and a sync
 //! stops at it unless the operator accepts the loss. Then the log goes on only if its ISR is the larger one.
 //!
 //! A partition that both have gets epochs above those of both, because some brokers know the one side, some the other,
@@ -29,80 +29,103 @@ use crate::import::{ImportContext, ImportError, Importer, TopicZnodes};
 use crate::znode::path::{self, Place};
 
 /// How much of ZooKeeper's content counts: the columns of the table above.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Scope {
+#[derive(Clone, Copy)]
+pub(super) enum Scope<'a> {
     HigherLeaderEpochs,
-    Overruling { is_restored: bool },
+    Overruling {
+        is_restored: bool,
+        /// The last image that both sides had, if it is known.
+        base: Option<&'a MetadataImage>,
+    },
 }
 
-/// The records that a log at `image` lacks of the topic with these znodes. A topic without an id that the log lacks gets
-/// `spare_id`.
+/// What another controller has made of a topic.
+#[derive(Default)]
+pub(super) struct NewerPartitions {
+    /// What the log lacks.
+    pub(super) records: Vec<VersionedRecord>,
+    /// A description of each disputed partition.
+    pub(super) disputed: Vec<String>,
+}
+
+/// Compares the topic with these znodes with a log at `image`. A topic without an id that the log lacks gets `spare_id`.
 ///
 /// # Errors
 /// The topic can't be imported.
-pub(super) fn records_to_take_over(
+pub(super) fn compare_topic(
     name: &str,
     znodes: &Znodes,
     image: &MetadataImage,
     context: &ImportContext,
-    scope: Scope,
+    scope: Scope<'_>,
     spare_id: TopicId,
-) -> Result<Vec<VersionedRecord>, ImportError> {
+) -> Result<NewerPartitions, ImportError> {
     let own_id = image.topics().id(name);
-    let mut records = import(name, znodes, context, own_id.unwrap_or(spare_id))?;
-    let Some(MetadataRecord::Topic(topic)) = records.first().map(|first| &first.record) else { return Ok(Vec::new()) };
-    let (topic_id, overrules) = (topic.topic_id, scope != Scope::HigherLeaderEpochs);
+    let (mut records, mut newer) =
+        (import(name, znodes, context, own_id.unwrap_or(spare_id))?, NewerPartitions::default());
+    let Some(MetadataRecord::Topic(topic)) = records.first().map(|first| &first.record) else { return Ok(newer) };
+    let (topic_id, overrules) = (topic.topic_id, matches!(scope, Scope::Overruling { .. }));
     if own_id != Some(topic_id) {
-        let is_taken = own_id.map_or(overrules, |_| scope == Scope::Overruling { is_restored: false });
-        if !is_taken || znodes.contains_key(&path::pending_deletion(name)) {
-            return Ok(Vec::new());
+        let is_taken = own_id.map_or(overrules, |_| matches!(scope, Scope::Overruling { is_restored: false, .. }));
+        if is_taken && !znodes.contains_key(&path::pending_deletion(name)) {
+            let removal = own_id.map(|topic_id| RemoveTopicRecord { topic_id, ..Default::default() });
+            records.splice(..0, removal.map(|removal| VersionedRecord::new(removal, 0)));
+            newer.records = records;
         }
-        let removal = own_id.map(|topic_id| RemoveTopicRecord { topic_id, ..Default::default() });
-        records.splice(..0, removal.map(|removal| VersionedRecord::new(removal, 0)));
-        return Ok(records);
+        return Ok(newer);
     }
     let version = context.metadata_version.partition_record_version();
-    let newer = records.into_iter().filter_map(|record| {
-        let MetadataRecord::Partition(found) = record.record else { return None };
-        match image.topics().partition(topic_id, found.partition_id) {
-            None => overrules.then(|| VersionedRecord::new(found, record.version)),
-            Some(own) if overrules && is_split(&found, own, image) => {
-                let winner = winner_of_split(found, own, version)?;
-                Some(VersionedRecord::new(above_both(winner, own, version), version))
-            }
-            Some(own) => {
-                is_newer(&found, own, overrules).then(|| VersionedRecord::new(above_both(found, own, version), version))
-            }
+    for record in records {
+        let MetadataRecord::Partition(found) = record.record else { continue };
+        let Some(own) = image.topics().partition(topic_id, found.partition_id) else {
+            newer.records.extend(overrules.then(|| VersionedRecord::new(found, record.version)));
+            continue;
+        };
+        if let Some((ours, theirs)) = leaders(&found, own).filter(|_| is_disputed(&found, own, image, scope)) {
+            let partition = found.partition_id;
+            newer.disputed.push(format!("{name}-{partition} (broker {ours} in the log, broker {theirs} in ZooKeeper)"));
         }
-    });
-    Ok(newer.collect())
+        let winner = match overrules && is_split(&found, own, image) {
+            true => winner_of_split(found, own, version),
+            false => is_newer(&found, own, overrules).then_some(found),
+        };
+        newer.records.extend(winner.map(|winner| VersionedRecord::new(above_both(winner, own, version), version)));
+    }
+    Ok(newer)
 }
 
-/// Describes each disputed partition of the topic with these znodes: ZooKeeper's leader is not in the log's ISR, and a
-/// broker in KRaft mode is, which has not followed the other controller and so still has its messages. For a side that
-/// has no leader now, the broker that is left in its ISR stands in.
+/// The leaders in the log and in ZooKeeper. For a side that has none now, the broker that is left in its ISR stands in.
+fn leaders(found: &PartitionRecord, own: &PartitionRegistration) -> Option<(NodeId, NodeId)> {
+    own.leader.or(own.isr.first().copied()).zip(found.leader.known().or(found.isr.first().copied()))
+}
+
+/// Whether either side may have acknowledged messages that the other lacks. That is so in two cases:
 ///
-/// # Errors
-/// The topic can't be imported.
-pub(super) fn disputed_partitions(
-    name: &str,
-    znodes: &Znodes,
-    image: &MetadataImage,
-    context: &ImportContext,
-    scope: Scope,
-) -> Result<Vec<String>, ImportError> {
-    let Some(topic_id) = image.topics().id(name) else { return Ok(Vec::new()) };
-    let disputed = import(name, znodes, context, topic_id)?.into_iter().filter_map(|record| {
-        let MetadataRecord::Partition(found) = record.record else { return None };
-        let own = image.topics().partition(found.topic_id, found.partition_id)?;
-        let theirs = found.leader.known().or(found.isr.first().copied())?;
-        let mut candidates = own.leader.iter().chain(own.isr.iter());
-        let ours = candidates.find(|id| is_in_kraft_mode(**id, image))?;
-        let counts = scope != Scope::HigherLeaderEpochs || found.leader_epoch > own.leader_epoch;
-        (counts && !own.isr.contains(&theirs))
-            .then(|| format!("{name}-{} (broker {ours} in the log, broker {theirs} in ZooKeeper)", found.partition_id))
-    });
-    Ok(disputed.collect())
+/// - ZooKeeper's leader is not in the log's ISR, and a broker in KRaft mode is, which has not followed the other
+///   controller and so still has its messages.
+/// - Both sides have changed the partition since the base. ZooKeeper shows only the last of its leaders, so it proves
+///   nothing that this one is in the log's ISR: it may have truncated its messages as the follower of an earlier one.
+fn is_disputed(found: &PartitionRecord, own: &PartitionRegistration, image: &MetadataImage, scope: Scope<'_>) -> bool {
+    let Some((_, theirs)) = leaders(found, own) else { return false };
+    let has_dropped_out = !own.isr.contains(&theirs) && own.isr.iter().any(|id| is_in_kraft_mode(*id, image));
+    let Scope::Overruling { base, .. } = scope else { return has_dropped_out && found.leader_epoch > own.leader_epoch };
+    let is_within = |some: &[NodeId], all: &[NodeId]| some.iter().all(|id| all.contains(id));
+    let is_same =
+        found.leader.known() == own.leader && is_within(&found.isr, &own.isr) && is_within(&own.isr, &found.isr);
+    // The other controller takes brokers in KRaft mode for dead, so none of them has led at its word.
+    if has_dropped_out || is_same || is_in_kraft_mode(theirs, image) {
+        return has_dropped_out;
+    }
+    match base.and_then(|base| base.topics().partition(found.topic_id, found.partition_id)) {
+        Some(base) => {
+            // A replica that has joined the ISR changes nothing about who has the messages.
+            let has_log_moved = own.leader_epoch != base.leader_epoch || !is_within(&base.isr, &own.isr);
+            let has_zookeeper_moved = found.leader_epoch != base.leader_epoch || !is_within(&base.isr, &found.isr);
+            has_log_moved && has_zookeeper_moved
+        }
+        // Without a base, only a complete ISR in an older epoch shows that the log has not moved.
+        None => !is_within(&own.replicas, &own.isr) || own.leader_epoch >= found.leader_epoch,
+    }
 }
 
 fn is_in_kraft_mode(broker: NodeId, image: &MetadataImage) -> bool {

@@ -167,7 +167,7 @@ impl Actor {
         tracing::warn!("running a full sync to repair it");
         let mut queue = std::mem::take(&mut self.queue);
         let result = match if claim { self.try_reclaim().await } else { Ok(()) } {
-            Ok(()) => Box::pin(self.full_sync(&image)).await,
+            Ok(()) => Box::pin(self.full_sync(&image, None)).await,
             Err(error) => Err(Error::unknown(error.kind(), error.to_string())),
         };
         let result = result.and_then(|report| match report.ahead.is_empty() {

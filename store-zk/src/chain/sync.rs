@@ -18,7 +18,7 @@ use metadata_core::store::SyncReport;
 use super::actor::{Actor, Tag};
 use super::batch::{OPS_PER_MULTI_MAX, zk_op};
 use super::held_back::{self, Change};
-use super::newer_states::{Scope, disputed_partitions, records_to_take_over};
+use super::newer_states::{NewerPartitions, Scope, compare_topic};
 use super::shared::{expected, only_settings};
 use super::window::Failure;
 use crate::client::{UnknownCause, ZkOp};
@@ -66,20 +66,11 @@ struct Pending {
     bytes: usize,
 }
 
-/// What another controller has made of a topic.
-#[derive(Default)]
-struct NewerPartitions {
-    /// What the log lacks.
-    records: Vec<VersionedRecord>,
-    /// A description of each partition that has had a leader on either side.
-    disputed: Vec<String>,
-}
-
 fn refuse_disputed(partitions: &[String]) -> Error {
     let some = partitions.iter().take(5).cloned().collect::<Vec<_>>().join(", ");
     let message = format!(
-        "partitions have had two leaders, and each may have acknowledged messages that the other lacks ({} in all, each \
-         named in a warning): {some}. Going on truncates one side. Stop their producers, save the messages of both \
+        "partitions may have had two leaders, and each may have acknowledged messages that the other lacks ({} in all, each \
+         named in a warning): {some}. Going on can truncate one side. Stop their producers, save the messages of both \
          leaders as \"If /controller was deleted\" in docs/claim.md describes, then start with \
          --overrule-zk-governed --despite-loss",
         partitions.len()
@@ -88,14 +79,19 @@ fn refuse_disputed(partitions: &[String]) -> Error {
 }
 
 impl Actor {
-    /// Makes ZooKeeper equal to `image`. The queue must be empty.
-    pub(super) async fn full_sync(&mut self, image: &MetadataImage) -> Result<SyncReport> {
+    /// Makes ZooKeeper equal to `image`. The queue must be empty. `base` is the last image that ZooKeeper had
+    /// before a controller that is overruled, if that is known.
+    pub(super) async fn full_sync(
+        &mut self,
+        image: &MetadataImage,
+        base: Option<&MetadataImage>,
+    ) -> Result<SyncReport> {
         if self.stopped.is_some() {
             return Err(self.stop_error());
         }
         self.learn(image, self.window.confirmed().marker.position);
         let mut sync = Progress::default();
-        match self.attempts(image, &mut sync).await {
+        match self.attempts(image, base, &mut sync).await {
             Ok(()) => {
                 sync.report.unrepresentable.sort();
                 sync.report.unrepresentable.dedup();
@@ -110,10 +106,15 @@ impl Actor {
         }
     }
 
-    async fn attempts(&mut self, image: &MetadataImage, sync: &mut Progress) -> Result<()> {
+    async fn attempts(
+        &mut self,
+        image: &MetadataImage,
+        base: Option<&MetadataImage>,
+        sync: &mut Progress,
+    ) -> Result<()> {
         let mut lost = 0;
         for _ in 0..ATTEMPTS_MAX {
-            match self.attempt(image, sync).await {
+            match self.attempt(image, base, sync).await {
                 Ok(()) => return Ok(()),
                 Err(Trouble::Stop(error)) => return Err(error),
                 Err(Trouble::Again(failure)) => {
@@ -147,7 +148,12 @@ impl Actor {
         Err(error)
     }
 
-    async fn attempt(&mut self, image: &MetadataImage, sync: &mut Progress) -> std::result::Result<(), Trouble> {
+    async fn attempt(
+        &mut self,
+        image: &MetadataImage,
+        base: Option<&MetadataImage>,
+        sync: &mut Progress,
+    ) -> std::result::Result<(), Trouble> {
         let mut context = self.context(self.brokers.get());
         let repairs = self.is_restored() && self.options.restore.is_repair_requested.load(Ordering::Relaxed);
         if repairs {
@@ -202,9 +208,11 @@ impl Actor {
                         }
                     }
                     let plan = plan_sync(&projector, entity, &actual);
-                    let newer = self.newer_partitions(entity, &plan, &actual, image).map_err(Trouble::Stop)?;
+                    let newer = self.newer_partitions(entity, &plan, &actual, image, base).map_err(Trouble::Stop)?;
                     for partition in &newer.disputed {
-                        tracing::warn!("{partition} has had two leaders: going on truncates the messages of one");
+                        tracing::warn!(
+                            "{partition} may have had two leaders: going on can truncate the messages of one"
+                        );
                     }
                     if !newer.disputed.is_empty() && !self.options.accepts_loss {
                         disputed.extend(newer.disputed);
@@ -250,8 +258,8 @@ impl Actor {
         }
         if ahead.is_empty() {
             let mut done = self.marker(self.sync_state(), image.position(), None, 0, false);
-            if let Some(chain) = done.chain.as_mut().filter(|_| repairs) {
-                chain.restored = false;
+            if let Some(chain) = done.chain.as_mut() {
+                (chain.sync, chain.restored) = (self.sync_state(), chain.restored && !repairs);
             }
             // From here on the log hands out producer ids, so none may have been handed out since the comparison.
             let unchanged = self.producer_ids.map(|version| ZkOp::check(path::PRODUCER_IDS, version));
@@ -269,20 +277,21 @@ impl Actor {
         plan: &SyncPlan,
         actual: &BTreeMap<String, Znode>,
         image: &MetadataImage,
+        base: Option<&MetadataImage>,
     ) -> Result<NewerPartitions> {
         let overrules = self.options.overrules;
         let Entity::Topic(name) = entity else { return Ok(NewerPartitions::default()) };
         if !plan.has_newer_state && (!overrules || plan.ops.is_empty()) {
             return Ok(NewerPartitions::default());
         }
-        let scope =
-            if overrules { Scope::Overruling { is_restored: self.is_restored() } } else { Scope::HigherLeaderEpochs };
+        let scope = if overrules {
+            Scope::Overruling { is_restored: self.is_restored(), base }
+        } else {
+            Scope::HigherLeaderEpochs
+        };
         let spare_id = derived_topic_id(&format!("{} at {}", self.claimant.quorum.cluster_id, image.position()), name);
         let context = self.import_context(image);
-        let newer = records_to_take_over(name, actual, image, &context, scope, spare_id).and_then(|records| {
-            Ok(NewerPartitions { records, disputed: disputed_partitions(name, actual, image, &context, scope)? })
-        });
-        match newer {
+        match compare_topic(name, actual, image, &context, scope, spare_id) {
             Ok(newer) => Ok(newer),
             // The plan leaves the newer state alone, warns of it, and repairs the rest, so the next sync can import it.
             Err(_) if !overrules => Ok(NewerPartitions::default()),

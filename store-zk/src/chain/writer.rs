@@ -22,6 +22,7 @@ pub(crate) enum Command {
     },
     FullSync {
         image: Box<MetadataImage>,
+        base: Option<Box<MetadataImage>>,
         answer: oneshot::Sender<Result<SyncReport>>,
     },
     RemoveGuard {
@@ -96,8 +97,13 @@ impl StoreWriter for ChainWriter {
     }
 
     async fn full_sync(&mut self, image: &MetadataImage) -> Result<SyncReport> {
+        // The claim has decided whether a sync overrules.
+        self.overrule(image, None).await
+    }
+
+    async fn overrule(&mut self, image: &MetadataImage, base: Option<&MetadataImage>) -> Result<SyncReport> {
         let (answer, answered) = oneshot::channel();
-        let command = Command::FullSync { image: Box::new(image.clone()), answer };
+        let command = Command::FullSync { image: Box::new(image.clone()), base: base.cloned().map(Box::new), answer };
         self.commands.send(command).map_err(|_| ended())?;
         answered.await.unwrap_or_else(|_| Err(ended()))
     }

@@ -128,6 +128,7 @@ impl ChainState {
         let sync = match json.string("sync")? {
             "copied" => SyncState::Copied,
             "running" => SyncState::Running,
+            "overruling" => SyncState::Overruling,
             "done" => SyncState::Done,
             other => return Err(Malformed::new(format!("`sync` {other:?} is unknown"))),
         };
@@ -157,6 +158,7 @@ impl ChainState {
         let sync = match self.sync {
             SyncState::Copied => "copied",
             SyncState::Running => "running",
+            SyncState::Overruling => "overruling",
             SyncState::Done => "done",
         };
         let json = json.object("quorum", quorum).int("epoch_zk_version", self.epoch_zk_version.0);

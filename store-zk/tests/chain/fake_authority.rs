@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use metadata_core::error::ErrorKind;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, PartitionId};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{AfterClaim, Expected, LogExtent};
@@ -42,9 +43,14 @@ async fn governed(store: &ZkStore) -> (MetadataImage, Box<dyn StoreWriter>) {
 }
 
 /// Syncs as the driver does, until ZooKeeper has nothing that the log lacks.
-async fn sync(store: &ZkStore, writer: &mut dyn StoreWriter, mut image: MetadataImage) -> MetadataImage {
+async fn sync(
+    store: &ZkStore,
+    writer: &mut dyn StoreWriter,
+    mut image: MetadataImage,
+    base: Option<&MetadataImage>,
+) -> MetadataImage {
     for _ in 0..3 {
-        let ahead = writer.full_sync(&image).await.expect("a sync").ahead;
+        let ahead = writer.overrule(&image, base).await.expect("a sync").ahead;
         if ahead.is_empty() {
             break;
         }
@@ -59,7 +65,8 @@ async fn overrule(zookeeper: &FakeZooKeeper, store: &ZkStore, image: MetadataIma
     elect_broker(zookeeper);
     zookeeper.foreign(ops).expect("the broker's changes");
     let claimed = store.claim(&leader(2), &Expected::LogOverruling(extent(&image))).await.expect("the claim");
-    sync(store, &mut *store.writer(claimed).await.expect("a writer"), image).await
+    let base = (claimed.position == image.position()).then(|| image.clone());
+    sync(store, &mut *store.writer(claimed).await.expect("a writer"), image, base.as_ref()).await
 }
 
 /// The leader, the leader epoch, the partition epoch and the ISR of `orders`.
@@ -102,7 +109,7 @@ async fn a_full_sync_never_lowers_a_leader_epoch() {
         let (zookeeper, store) = used().await;
         let (image, mut writer) = governed(&store).await;
         zookeeper.foreign(vec![ZkOp::set_data(STATE, found.clone(), None)]).expect("by hand");
-        assert_eq!(orders(&sync(&store, &mut *writer, image).await), expected, "{found}");
+        assert_eq!(orders(&sync(&store, &mut *writer, image, None).await), expected, "{found}");
     }
 }
 
@@ -147,28 +154,39 @@ fn shrink_unseen(image: &MetadataImage, isr: &[i32], in_kraft_mode: &[i32], chan
 
 #[tokio::test(start_paused = true)]
 async fn a_partition_that_has_had_two_leaders_stops_the_sync_and_is_left_alone() {
-    // The log's ISR is 2 and 3, in leader epoch 2.
-    for (what, in_kraft_mode, found, is_refused) in [
-        ("a leader that had dropped out", &[2][..], state(1, 4, "1,3"), true),
-        ("the same with a lower epoch", &[2, 3], state(1, 1, "1"), true),
-        ("a leader that has every message", &[2], state(3, 4, "1,3"), false),
-        ("a leader that had dropped out, and is down now", &[2], state(-1, 4, "1"), true),
-        ("no leader, because all are in KRaft mode", &[2, 3], state(-1, 4, "3"), false),
-        ("all brokers have followed the other controller", &[], state(1, 4, "1"), false),
+    // Both sides had leader 2 of 1, 2 and 3, in leader epoch 1. With one change, the log's ISR is 2 and 3 in epoch 2.
+    for (what, changes, in_kraft_mode, has_base, found, named) in [
+        ("a leader that had dropped out", 1, &[2][..], true, state(1, 4, "1,3"), Some(1)),
+        ("the same with a lower epoch", 1, &[2, 3], true, state(1, 1, "1"), Some(1)),
+        ("a leader that had dropped out, and is down now", 1, &[2], true, state(-1, 4, "1"), Some(1)),
+        ("a leader that may have followed one that had dropped out", 1, &[2], true, state(3, 4, "1,3"), Some(3)),
+        ("the same without a base", 1, &[2], false, state(3, 4, "1,3"), Some(3)),
+        ("a leader in the log's ISR, with a lower epoch", 3, &[2], true, state(3, 2, "1,3"), Some(3)),
+        ("two leaders in ZooKeeper mode", 1, &[], true, state(1, 4, "1"), Some(1)),
+        ("no leader, because all are in KRaft mode", 1, &[2, 3], true, state(-1, 4, "3"), None),
+        ("only ZooKeeper has changed", 0, &[2], true, state(3, 4, "1,3"), None),
+        ("the same without a base", 0, &[2], false, state(3, 4, "1,3"), None),
+        ("only the log has changed", 1, &[], true, state(2, 1, "1,2,3"), None),
     ] {
         let (zookeeper, store) = used().await;
-        let image = shrink_unseen(&governed(&store).await.0, &[2, 3], in_kraft_mode, 1);
+        let base = governed(&store).await.0;
+        let image = shrink_unseen(&base, &[2, 3], in_kraft_mode, changes);
         delete_controller(&zookeeper);
         elect_broker(&zookeeper);
         zookeeper.foreign(vec![ZkOp::set_data(STATE, found.clone(), None)]).expect("the broker's change");
         // The second claim is that of a restart.
         for epoch in [2, 3] {
             let claimed = store.claim(&leader(epoch), &Expected::LogOverruling(extent(&image))).await.expect(what);
-            let refusal = store.writer(claimed).await.expect("a writer").full_sync(&image).await.err();
-            assert_eq!(refusal.is_some(), is_refused, "{what}: {refusal:?}");
-            let Some(refusal) = refusal else { break };
-            assert!(refusal.to_string().contains("orders-0 (broker 2 in the log, broker 1 in ZooKeeper)"), "{refusal}");
+            assert_eq!(claimed.position, base.position(), "{what}");
+            let mut writer = store.writer(claimed).await.expect("a writer");
+            let refusal = writer.overrule(&image, has_base.then_some(&base)).await.err();
+            assert_eq!(refusal.is_some(), named.is_some(), "{what}: {refusal:?}");
+            let Some((refusal, theirs)) = refusal.zip(named) else { break };
+            let leaders = format!("orders-0 (broker 2 in the log, broker {theirs} in ZooKeeper)");
+            assert!(refusal.to_string().contains(&leaders), "{refusal}");
             assert_eq!(zookeeper.node(STATE).expect("the state").data, found, "{what}");
+            let without_permission = store.claim(&leader(epoch + 1), &Expected::Log(extent(&image))).await;
+            assert_eq!(without_permission.map_err(|error| error.kind()), Err(ErrorKind::GovernedElsewhere), "{what}");
         }
     }
 }
@@ -248,7 +266,7 @@ async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_
     }
     let (store, mut writer) = last.expect("two successors");
     store.request_repair_after_restore();
-    assert_eq!(sync(&store, &mut *writer, image.clone()).await.position(), image.position());
+    assert_eq!(sync(&store, &mut *writer, image.clone(), None).await.position(), image.position());
     assert!(!store.is_restored());
 }
 

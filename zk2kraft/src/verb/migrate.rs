@@ -123,11 +123,11 @@ pub struct Args {
     ///
     /// The log first takes over the leaders, ISRs and new topics of that controller, and no broker is served until
     /// then. Topics that it deleted come back; without --one-restart its changes of settings are lost. Give it to all
-    /// controllers, and remove it afterwards: each process uses it once, when it first leads.
+    /// controllers, and remove it afterwards: each process uses it once, if it leads within an hour of its start.
     #[arg(long)]
     overrule_zk_governed: bool,
 
-    /// With --overrule-zk-governed: go on even if a partition has had two leaders, of which one then loses messages
+    /// With --overrule-zk-governed: go on even if a partition may have had two leaders, of which one then loses messages
     #[arg(long, requires = "overrule_zk_governed")]
     despite_loss: bool,
 
