@@ -12,8 +12,7 @@ use metadata_core::controllers::Controllers;
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset, Position};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::LogExtent;
-use metadata_core::leadership::ZkWatermark;
+use metadata_core::leadership::{LogExtent, ZkWatermark};
 use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog, RECORDS_PER_BATCH_MAX};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{BeginTransactionRecord, EndTransactionRecord, VersionedRecord, ZkMigrationState};
@@ -205,7 +204,7 @@ impl KraftLog {
     }
 
     /// The most that ZooKeeper has confirmed to any leader of this log, as far as this member knows. The leader's store
-    /// raises it. It reaches the other members within about a second, and their disks a second later.
+    /// raises it. The other members are told at once, but at most four times a second.
     pub fn zookeeper_watermark(&self) -> watch::Sender<Option<ZkWatermark>> {
         self.watermark.clone()
     }
@@ -355,6 +354,11 @@ impl KraftLog {
     /// aborts it.
     pub fn attend(&self, what: &'static str, task: impl Future<Output = ()> + Send + 'static) -> Attended {
         self.attendant.attend(what, task)
+    }
+
+    /// The folder of Raft's own log. A program may keep small files there that belong to this log, and must go with it.
+    pub fn raft_dir(&self) -> std::path::PathBuf {
+        self.layout.raft()
     }
 
     /// Whether the log is sealed, so that no new leader acts on it.

@@ -27,6 +27,9 @@ use crate::watermark;
 /// How often each controller sends its announcement to all others.
 const EVERY: Duration = Duration::from_secs(1);
 
+/// The least time between two extra announcements of a higher watermark, because under load it rises with every batch.
+const WATERMARK_PAUSE: Duration = Duration::from_millis(250);
+
 /// This controller's own announcement, parts of which change at run time. Clones belong to the same controller.
 #[derive(Clone)]
 pub(crate) struct OwnAnnouncement {
@@ -111,6 +114,23 @@ impl Announcing {
 
 /// Sends this controller's announcement to all members, again and again. Never returns.
 pub(crate) async fn announce(dialer: Arc<Dialer>, announcing: Arc<Announcing>) {
+    tokio::join!(announce_regularly(&dialer, &announcing), announce_watermarks(&dialer, &announcing));
+}
+
+/// Tells the others at once when ZooKeeper has confirmed more. If the leader died with that knowledge, the next one
+/// would not notice a restore that has lost this change, and would bring a revoked right back.
+async fn announce_watermarks(dialer: &Arc<Dialer>, announcing: &Arc<Announcing>) {
+    let (mut watermark, mut asked) = (announcing.watermark.subscribe(), JoinSet::new());
+    while watermark.changed().await.is_ok() {
+        while asked.try_join_next().is_some() {}
+        if announcing.leadership.borrow().active {
+            tell_all(&mut asked, dialer, announcing);
+            tokio::time::sleep(WATERMARK_PAUSE).await;
+        }
+    }
+}
+
+async fn announce_regularly(dialer: &Arc<Dialer>, announcing: &Arc<Announcing>) {
     let mut every = tokio::time::interval(EVERY);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut asked = JoinSet::new();
@@ -118,9 +138,13 @@ pub(crate) async fn announce(dialer: Arc<Dialer>, announcing: Arc<Announcing>) {
         every.tick().await;
         asked.abort_all();
         while asked.join_next().await.is_some() {}
-        for (id, member) in dialer.roster().members() {
-            asked.spawn(tell(Arc::clone(&dialer), Arc::clone(&announcing), id, member));
-        }
+        tell_all(&mut asked, dialer, announcing);
+    }
+}
+
+fn tell_all(asked: &mut JoinSet<()>, dialer: &Arc<Dialer>, announcing: &Arc<Announcing>) {
+    for (id, member) in dialer.roster().members() {
+        asked.spawn(tell(Arc::clone(dialer), Arc::clone(announcing), id, member));
     }
 }
 
