@@ -352,8 +352,9 @@ impl Controller {
         admin.topics.controller = Some(data_dir.node_id);
         admin.controllers = brokers.iter().flat_map(|brokers| brokers.advertised.keys().copied()).collect();
         let rules = Rules { admin: admin.clone(), serves: brokers.is_some() };
-        let restarts =
-            brokers.as_ref().map(|it| Arc::new(Restarts::new(it.channel.clone(), it.inter_broker_listener.clone())));
+        let restarts = brokers
+            .as_ref()
+            .map(|it| Arc::new(Restarts::new(it.channel.clone(), it.inter_broker_listener.clone(), log.raft_dir())));
         let observing = restarts
             .clone()
             .map(|restarts| log.attend("observing the brokers", restarts.observe(Arc::<KraftLog>::clone(&log))));

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker_service::channel::PartitionName;
-use metadata_core::id::{LeaderEpoch, NodeId};
+use metadata_core::id::{LeaderEpoch, NodeId, PartitionId, TopicId};
 use metadata_core::image::{MetadataImage, TopicPartition};
 
 use super::look::some_of;
@@ -37,7 +37,7 @@ pub(super) fn sole_replicas(image: &MetadataImage) -> BTreeMap<NodeId, Epochs> {
 
 /// How far the partitions of one broker were written before its restart: an epoch of each, and its end offset. Topics
 /// are identified by id, because one may be deleted and created again.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct EndOffsets(BTreeMap<TopicPartition, (LeaderEpoch, i64)>);
 
 /// The result of a comparison, as sentences.
@@ -61,6 +61,23 @@ impl EndOffsets {
                 *known = (*epoch, *end);
             }
         }
+    }
+
+    /// As JSON: for each partition the topic's id, the number, the epoch and the end offset.
+    pub(super) fn to_json(&self) -> serde_json::Result<Vec<u8>> {
+        let rows =
+            self.0.iter().map(|(place, (epoch, end))| (place.topic_id.to_string(), place.partition.0, epoch.0, end));
+        serde_json::to_vec(&rows.collect::<Vec<_>>())
+    }
+
+    /// The reverse of [`Self::to_json`]; `None` for anything else.
+    pub(super) fn from_json(json: &[u8]) -> Option<Self> {
+        let rows: Vec<(String, i32, i32, i64)> = serde_json::from_slice(json).ok()?;
+        let entries = rows.into_iter().map(|(topic_id, partition, epoch, end)| {
+            let place = TopicPartition { topic_id: TopicId(topic_id.parse().ok()?), partition: PartitionId(partition) };
+            Some((place, (LeaderEpoch(epoch), end)))
+        });
+        entries.collect::<Option<_>>().map(Self)
     }
 
     /// The partitions that still exist and were not empty: name, present leader, epoch and end offset from before.
@@ -108,7 +125,6 @@ impl EndOffsets {
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::id::PartitionId;
     use metadata_core::record::RemoveTopicRecord;
 
     use super::*;
@@ -129,6 +145,7 @@ mod tests {
         let mut before = EndOffsets::default();
         before.record(&cluster, &epochs, &ends(&[(0, 200), (1, 7)]));
         before.record(&cluster, &epochs, &ends(&[(0, 0)]));
+        assert_eq!(EndOffsets::from_json(&before.to_json().unwrap()).as_ref(), Some(&before));
         assert_eq!(before.questions(&cluster), [(ONE, epochs)].into());
         type Row<'a> = (&'a str, &'a [(i32, i64)], Option<&'a str>, Option<&'a str>);
         let rows: [Row<'_>; 5] = [

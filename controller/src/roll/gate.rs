@@ -3,7 +3,7 @@
 //!
 //! | the brokers | permitted if |
 //! | --- | --- |
-//! | any | there are no more of them than `at_once`, no restart has lost messages, and not several brokers have vanished |
+//! | any | there are no more of them than `at_once`, no restart has lost messages or may have, and not several brokers have vanished |
 //! | run | every other broker is back, and every partition can do without them |
 //! | have left `/brokers/ids` | they are down, and their topic ids were compared. Those that the same operator has stopped count towards `at_once` |
 
@@ -57,7 +57,7 @@ impl Controller {
             restarts.accept(&image);
         }
         if question.despite_loss {
-            restarts.accept_loss(&image);
+            restarts.accept_loss(&image).await;
         }
         Ok(report.answering(restarts.answering(&image).await).retaining(restarts.compare_end_offsets(&image).await))
     }
@@ -114,10 +114,21 @@ impl RollReport {
     /// Checks that no restart has lost messages.
     ///
     /// # Errors
-    /// Blocked, with the partitions.
+    /// Blocked, with the partitions; or with the brokers of which that is not known.
     pub fn check_nothing_lost(&self) -> Result<(), Failure> {
-        if self.lost.is_empty() {
+        if self.lost.is_empty() && self.unmeasured.is_empty() {
             return Ok(());
+        }
+        if self.lost.is_empty() {
+            return Err(Failure::blocked("it is not known whether a restarted broker still has its messages")
+                .whys(self.unmeasured.iter().map(|id| {
+                    format!(
+                        "broker {id} has partitions without another in-sync replica, and the active controller has \
+                         no end offsets of them from before the restart"
+                    )
+                }))
+                .next("check with kafka-get-offsets that these partitions are not empty, or shorter than before")
+                .next("then run `next` or `roll` with --despite-loss"));
         }
         Err(Failure::blocked("a restarted broker has lost messages")
             .whys(self.lost.iter().cloned())
@@ -250,6 +261,13 @@ mod tests {
                 "{what}: {refusal:?}"
             );
         }
+    }
+
+    #[test]
+    fn no_permit_while_it_is_unknown_whether_a_restarted_broker_has_its_messages() {
+        let roll = RollReport { unmeasured: vec![3], ..report(&[], &[], &[], &[1]) };
+        let refusal = roll.check_permit(&[1], 1, BY).unwrap_err();
+        assert!(refusal.reasons()[0].starts_with("broker 3 has partitions"), "{refusal}");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! have kept afterwards.
 
 mod downtime;
+mod end_offset_files;
 mod end_offsets;
 mod gate;
 mod look;

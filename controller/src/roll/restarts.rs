@@ -2,6 +2,7 @@
 //! the messages that only it has.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::downtime::{Downtimes, refuses_connections};
+use super::end_offset_files::EndOffsetFiles;
 use super::end_offsets::{Comparison, EndOffsets, Epochs, sole_replicas};
 
 /// How often the listeners of fenced brokers are tried.
@@ -67,8 +69,7 @@ pub(crate) struct Restarts {
     security: ChannelSecurity,
     inter_broker_listener: String,
     tried: Mutex<BTreeMap<NodeId, Tried>>,
-    /// Emptied for a broker once it has shown after its restart that it has everything.
-    end_offsets: Mutex<BTreeMap<NodeId, EndOffsets>>,
+    end_offsets: EndOffsetFiles,
     downtimes: Mutex<Downtimes>,
 }
 
@@ -97,12 +98,13 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Restarts {
-    pub(crate) fn new(security: ChannelSecurity, inter_broker_listener: String) -> Self {
+    /// End offsets are kept in `folder`.
+    pub(crate) fn new(security: ChannelSecurity, inter_broker_listener: String, folder: PathBuf) -> Self {
         Self {
             security,
             inter_broker_listener,
             tried: Mutex::default(),
-            end_offsets: Mutex::default(),
+            end_offsets: EndOffsetFiles::new(folder),
             downtimes: Mutex::default(),
         }
     }
@@ -117,8 +119,8 @@ impl Restarts {
         let downtimes = async {
             loop {
                 let image = log.image();
-                let tried = in_zookeeper_mode(&image)
-                    .filter(|(_, broker)| broker.fenced)
+                let tried = in_dual_write(&image)
+                    .filter(|(_, broker)| broker.is_migrating_zk_broker && broker.fenced)
                     .map(async |(id, _)| refuses_connections(self.endpoint(&image, id)?).await.then_some(id));
                 let refusing = join_all(tried.collect::<Vec<_>>()).await;
                 locked(&self.downtimes).record(refusing.into_iter().flatten(), Instant::now());
@@ -127,9 +129,25 @@ impl Restarts {
             }
         };
         let end_offsets = async {
+            let (mut measured, mut due) = (BTreeSet::new(), Instant::now());
             loop {
-                let failures = self.note_all_end_offsets(&log.image()).await;
-                sleep(if failures == 0 { NOTED_EVERY } else { NOTED_AFTER_FAILURE }).await;
+                let image = log.image();
+                let running: BTreeSet<_> =
+                    in_dual_write(&image).filter(|(_, it)| !it.fenced).map(|(id, _)| id).collect();
+                if Instant::now() >= due {
+                    measured.clear();
+                }
+                // A broker that has only just registered may be restarted before the next round.
+                let new = &running - &measured;
+                if !new.is_empty() {
+                    let failures = self.note_all_end_offsets(&image, &new).await;
+                    if measured.is_empty() {
+                        due = Instant::now() + if failures == 0 { NOTED_EVERY } else { NOTED_AFTER_FAILURE };
+                    }
+                    measured.extend(new);
+                }
+                drop(image);
+                sleep(TRIED_EVERY).await;
             }
         };
         tokio::join!(downtimes, end_offsets);
@@ -157,17 +175,19 @@ impl Restarts {
     }
 
     /// Returns how many brokers could not be asked.
-    async fn note_all_end_offsets(&self, image: &MetadataImage) -> usize {
-        let running: BTreeSet<_> =
-            in_zookeeper_mode(image).filter(|(_, broker)| !broker.fenced).map(|(id, _)| id).collect();
-        if running.is_empty() {
-            return 0;
-        }
-        let mut failures = 0;
-        for (id, epochs) in sole_replicas(image).into_iter().filter(|(id, _)| running.contains(id)) {
-            if let Err(reason) = self.note_end_offsets(image, id, &epochs).await {
-                tracing::debug!(broker = %id, reason, "end offsets were not noted");
-                failures += 1;
+    async fn note_all_end_offsets(&self, image: &MetadataImage, brokers: &BTreeSet<NodeId>) -> usize {
+        let (sole_replicas, mut failures) = (sole_replicas(image), 0);
+        for id in brokers.iter().copied() {
+            match sole_replicas.get(&id) {
+                None => self.end_offsets.update(id, |_| {}).await,
+                // It is too late for this one.
+                Some(_) if back(image, id).is_some() => {}
+                Some(epochs) => {
+                    if let Err(reason) = self.note_end_offsets(image, id, epochs).await {
+                        tracing::debug!(broker = %id, reason, "end offsets were not noted");
+                        failures += 1;
+                    }
+                }
             }
         }
         failures
@@ -177,7 +197,7 @@ impl Restarts {
     async fn note_end_offsets(&self, image: &MetadataImage, id: NodeId, epochs: &Epochs) -> Result<usize, String> {
         let ends = self.read_ends(image, id, epochs).await?;
         if !ends.is_empty() {
-            locked(&self.end_offsets).entry(id).or_default().record(image, epochs, &ends);
+            self.end_offsets.update(id, |known| known.record(image, epochs, &ends)).await;
         }
         Ok(epochs.len().saturating_sub(ends.len()))
     }
@@ -186,12 +206,15 @@ impl Restarts {
     /// everything.
     pub(super) async fn compare_end_offsets(&self, image: &MetadataImage) -> Retention {
         let (restarted, unmeasured) = {
-            let known = locked(&self.end_offsets);
+            let known = self.end_offsets.all().await;
             let restarted =
                 known.iter().filter(|(id, _)| back(image, **id).is_some()).map(|(id, it)| (*id, it.clone()));
-            let unmeasured =
-                sole_replicas(image).into_keys().filter(|id| back(image, *id).is_some() && !known.contains_key(id));
-            (restarted.collect::<Vec<_>>(), unmeasured.map(|id| id.0).collect())
+            let is_unknown = |id: &NodeId| back(image, *id).is_some() && !known.contains_key(id);
+            let mut unmeasured: BTreeSet<_> = in_dual_write(image).map(|(id, _)| id).filter(is_unknown).collect();
+            if !unmeasured.is_empty() {
+                unmeasured = &unmeasured & &sole_replicas(image).into_keys().collect();
+            }
+            (restarted.collect::<Vec<_>>(), unmeasured.iter().map(|id| id.0).collect())
         };
         let mut compared = Vec::new();
         for (id, before) in restarted {
@@ -204,7 +227,7 @@ impl Restarts {
             }
             let comparison = before.compare(image, id, &ends);
             if comparison == Comparison::default() {
-                locked(&self.end_offsets).insert(id, EndOffsets::default());
+                self.end_offsets.update(id, |known| *known = EndOffsets::default()).await;
             }
             compared.push(comparison);
         }
@@ -212,9 +235,12 @@ impl Restarts {
     }
 
     /// Accepts the partitions of restarted brokers as they are now.
-    pub(super) fn accept_loss(&self, image: &MetadataImage) {
-        let mut known = locked(&self.end_offsets);
-        known.iter_mut().filter(|(id, _)| back(image, **id).is_some()).for_each(|(_, it)| *it = EndOffsets::default());
+    pub(super) async fn accept_loss(&self, image: &MetadataImage) {
+        let restarted: Vec<_> =
+            image.cluster().brokers().map(|(id, _)| id).filter(|id| back(image, *id).is_some()).collect();
+        for id in restarted {
+            self.end_offsets.update(id, |known| *known = EndOffsets::default()).await;
+        }
     }
 
     /// Looks at a broker that may be restarted next, and remembers its listeners and its end offsets. A
@@ -298,10 +324,10 @@ impl Restarts {
     }
 }
 
-/// The brokers in ZooKeeper mode during dual-write; none before and afterwards.
-fn in_zookeeper_mode(image: &MetadataImage) -> impl Iterator<Item = (NodeId, &Arc<BrokerRegistration>)> {
+/// The registered brokers during dual-write; none before and afterwards.
+fn in_dual_write(image: &MetadataImage) -> impl Iterator<Item = (NodeId, &Arc<BrokerRegistration>)> {
     let is_migrating = image.zk_migration_state() == ZkMigrationState::Migration;
-    image.cluster().brokers().filter(move |(_, broker)| is_migrating && broker.is_migrating_zk_broker)
+    image.cluster().brokers().filter(move |_| is_migrating)
 }
 
 /// The broker, if it is back in KRaft mode.

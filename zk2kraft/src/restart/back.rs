@@ -17,7 +17,7 @@ pub(crate) fn no_such_broker(id: i32, roll: &RollReport) -> Failure {
 /// What is still missing; empty once `broker` is back in KRaft mode and everything is in sync.
 ///
 /// # Errors
-/// There is no such broker, or a restarted one has lost messages.
+/// There is no such broker, or a restarted one has lost messages, or may have.
 pub(crate) fn missing(roll: &RollReport, broker: i32) -> Result<Vec<String>, Failure> {
     roll.check_nothing_lost()?;
     let of_itself = match roll.standing(broker) {
@@ -29,16 +29,6 @@ pub(crate) fn missing(roll: &RollReport, broker: i32) -> Result<Vec<String>, Fai
     };
     let of_itself = of_itself.map(|what| format!("broker {broker} {what}"));
     Ok(of_itself.into_iter().chain(roll.waiting_for.iter().cloned()).collect())
-}
-
-/// A warning if it is not known whether a restarted broker still has the messages that only it had.
-pub(crate) fn unmeasured(roll: &RollReport, broker: i32) -> Option<String> {
-    roll.unmeasured.contains(&broker).then(|| {
-        format!(
-            "WARNING: broker {broker} has partitions without another in-sync replica, and the active controller does \
-             not know their end offsets from before the restart: check them with kafka-get-offsets"
-        )
-    })
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ use self::step::{Step, next_step};
 use self::waits::Waits;
 use crate::cli::{Interrupt, Shell};
 use crate::fleet::{Controllers, ControllersArgs};
-use crate::restart::back::{missing, no_such_broker, unmeasured};
+use crate::restart::back::{missing, no_such_broker};
 use crate::restart::checks::not_started;
 use crate::restart::disks::Disks;
 use crate::restart::prepare::{Checks, Prepared, prepare};
@@ -212,9 +212,6 @@ impl<'a> Roll<'a> {
                             self.shell.say_with_time(
                                 "their listeners were not compared with before, because another controller leads now",
                             );
-                        }
-                        for warning in ids.iter().filter_map(|id| unmeasured(&roll, *id)) {
-                            self.shell.say_with_time(warning);
                         }
                         rolled.restarted.extend(ids);
                         waits = Waits::begin(Instant::now());

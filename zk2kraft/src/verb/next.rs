@@ -40,7 +40,7 @@ pub struct Args {
     /// Go on even if the listeners of a restarted broker no longer answer as before
     #[arg(long)]
     despite_listeners: bool,
-    /// Go on even if a restarted broker has lost messages of which it had the only in-sync replica
+    /// Go on even if a restarted broker has lost messages of which it had the only in-sync replica, or may have
     #[arg(long)]
     despite_loss: bool,
 }

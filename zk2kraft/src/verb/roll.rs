@@ -46,7 +46,8 @@ pub struct Args {
     /// Go on even if the listeners of restarted brokers no longer answer as before
     #[arg(long)]
     despite_listeners: bool,
-    /// Go on even if a broker that was restarted earlier has lost messages of which it had the only in-sync replica
+    /// Go on even if a broker that was restarted earlier has lost messages of which it had the only in-sync replica,
+    /// or may have
     #[arg(long)]
     despite_loss: bool,
 }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cli::{Outcome, Shell, VerbResult};
 use crate::fleet::ControllersArgs;
-use crate::restart::back::{missing, unmeasured};
+use crate::restart::back::missing;
 
 /// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
 /// controller goes through all under-replicated partitions for each.
@@ -56,7 +56,6 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
                     let outcome = roll
                         .renewed
                         .iter()
-                        .chain(&unmeasured(&roll, broker))
                         .fold(Outcome::done(), Outcome::say)
                         .say(back)
                         .field("broker", broker)

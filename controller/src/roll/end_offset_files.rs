@@ -1,0 +1,88 @@
+//! Keeps the [`EndOffsets`] of each broker in a file, because the controllers may be restarted while a broker is.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::{fs, io};
+
+use metadata_core::id::NodeId;
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::task::spawn_blocking;
+
+use super::end_offsets::EndOffsets;
+
+const PREFIX: &str = "end-offsets-of-broker-";
+const SUFFIX: &str = ".json";
+
+type ByBroker = BTreeMap<NodeId, EndOffsets>;
+
+/// The end offsets of every broker that this controller has measured. A broker without partitions of its own has an empty
+/// entry, and so has one that has shown after its restart that it has everything. A missing entry means *unknown*.
+pub(super) struct EndOffsetFiles {
+    folder: PathBuf,
+    /// Read from the files at the first use.
+    known: Mutex<Option<ByBroker>>,
+}
+
+impl EndOffsetFiles {
+    pub(super) fn new(folder: PathBuf) -> Self {
+        Self { folder, known: Mutex::default() }
+    }
+
+    /// All entries. A file that can't be read counts as a missing entry.
+    pub(super) async fn all(&self) -> tokio::sync::MappedMutexGuard<'_, ByBroker> {
+        let mut known = self.known.lock().await;
+        if known.is_none() {
+            let folder = self.folder.clone();
+            *known = spawn_blocking(move || read_all(&folder)).await.ok();
+        }
+        MutexGuard::map(known, Option::get_or_insert_default)
+    }
+
+    /// Changes a broker's entry, or an empty one if it has none, and saves it. A failure only makes the file older.
+    pub(super) async fn update(&self, id: NodeId, change: impl FnOnce(&mut EndOffsets)) {
+        let mut all = self.all().await;
+        let mut changed = all.get(&id).cloned().unwrap_or_default();
+        change(&mut changed);
+        if all.get(&id) == Some(&changed) {
+            return;
+        }
+        all.insert(id, changed.clone());
+        let path = self.folder.join(format!("{PREFIX}{id}{SUFFIX}"));
+        let saved = spawn_blocking(move || kafka_config::private_file::write_private(&path, changed.to_json()?)).await;
+        if let Err(error) = saved.unwrap_or_else(|error| Err(io::Error::other(error))) {
+            tracing::warn!(broker = %id, %error, "end offsets were not saved");
+        }
+    }
+}
+
+fn read_all(folder: &std::path::Path) -> ByBroker {
+    let read = |entry: fs::DirEntry| {
+        let id = entry.file_name().to_str()?.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.parse().ok()?;
+        Some((NodeId(id), EndOffsets::from_json(&fs::read(entry.path()).ok()?)?))
+    };
+    fs::read_dir(folder).into_iter().flatten().flatten().filter_map(read).collect()
+}
+
+#[cfg(test)]
+mod on_files {
+    use metadata_core::id::PartitionId;
+
+    use super::*;
+    use crate::roll::end_offsets::sole_replicas;
+    use crate::roll::testkit::{image, partition};
+
+    #[tokio::test]
+    async fn a_restarted_controller_has_the_end_offsets_and_a_damaged_file_counts_as_unknown() {
+        let folder = tempfile::tempdir().unwrap();
+        let cluster = image([partition(0, &[1], &[1])]);
+        let (epochs, ends) = (&sole_replicas(&cluster)[&NodeId(1)], [(("t".into(), PartitionId(0)), 200)].into());
+        let files = EndOffsetFiles::new(folder.path().to_owned());
+        files.update(NodeId(1), |it| it.record(&cluster, epochs, &ends)).await;
+        files.update(NodeId(2), |_| {}).await;
+        fs::write(folder.path().join("end-offsets-of-broker-3.json"), "[[").unwrap();
+        let restarted = EndOffsetFiles::new(folder.path().to_owned());
+        let found = restarted.all().await;
+        assert_eq!(*found, *files.all().await);
+        assert!(found.keys().eq(&[NodeId(1), NodeId(2)]) && !found[&NodeId(1)].questions(&cluster).is_empty());
+    }
+}
