@@ -299,6 +299,8 @@ pub(crate) async fn follow_seal(
 ) {
     let mut known = log.seal();
     loop {
+        // The next hand-over counts once the last one is known to be undone, which may be so from the start.
+        opens_again &= known != Some(QuorumSeal::HandOverUndone);
         let ending = match known {
             Some(QuorumSeal::RolledBack) => Some(Ending::RolledBack),
             Some(QuorumSeal::HandedOver) if !opens_again => Some(Ending::HandedOver),
@@ -316,8 +318,6 @@ pub(crate) async fn follow_seal(
         }
         let Ok(now) = log.seal_changed(known).await else { return };
         known = now;
-        // A member that was left behind may learn only now that the hand-over was undone. The next hand-over counts.
-        opens_again &= known != Some(QuorumSeal::HandOverUndone);
     }
 }
 
