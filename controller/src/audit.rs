@@ -96,7 +96,9 @@ fn command(request: &Request) -> Option<String> {
         Request::Rollback { dry_run: false, despite_brokers, .. } => {
             format!("rollback{}", flag(*despite_brokers, "despite-brokers"))
         }
-        Request::HandOver { dry_run: false, release } => format!("hand-over --to {release}"),
+        Request::HandOver { dry_run: false, release, despite_brokers } => {
+            format!("hand-over --to {release}{}", flag(*despite_brokers, "despite-brokers"))
+        }
         Request::CallOffHandOver => "hand-over --undo".to_owned(),
         Request::Mend => "verify --mend".to_owned(),
         Request::AddVoter { id, .. } => format!("voter add {id}"),

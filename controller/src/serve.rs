@@ -38,11 +38,11 @@ impl Handler for Controller {
             Request::AddVoter { id, address } => to_value(self.add_voter(NodeId(id), &address).await?),
             Request::RemoveVoter { id } => to_value(self.remove_voter(NodeId(id)).await?),
             Request::Finalize { despite_brokers } => to_value(self.finalize(despite_brokers).await?),
-            Request::HandOver { release, dry_run } => {
+            Request::HandOver { release, dry_run, despite_brokers } => {
                 if !dry_run {
                     self.await_scrapes(reporter).await?;
                 }
-                to_value(self.hand_over(release, dry_run).await?)
+                to_value(self.hand_over(release, dry_run, despite_brokers).await?)
             }
             Request::CallOffHandOver => to_value(self.call_off_hand_over().await?),
             Request::Verify { differences_max, show_secrets } => {

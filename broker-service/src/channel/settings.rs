@@ -31,7 +31,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kafka_config::SecurityProtocol;
-use kafka_config::cluster_settings::{ClusterSettings, MismatchKind, compare};
+use kafka_config::cluster_settings::{ClusterSettings, MismatchKind, REVEAL_HIDDEN, compare};
 
 use super::sasl::{OAUTHBEARER, SaslMechanism};
 use crate::kerberos::{GSSAPI, KerberosService};
@@ -176,6 +176,9 @@ pub struct ControllerSettings {
     pub kerberos: BTreeMap<String, KerberosService>,
     /// Their configuration file.
     pub file: BrokerSettings,
+    /// The settings in the file of any one broker, which stand for the values that running brokers hide; empty if no
+    /// such file was given.
+    pub broker_file: ClusterSettings,
 }
 
 /// What keeps a broker from being taken over.
@@ -265,9 +268,14 @@ pub(super) fn reasons_against(
     let objections = objections(broker, controllers).into_iter();
     let objections = objections.filter(|it| !in_migration_mode || it.unfit.matters_in_migration_mode());
     let mut reasons: Vec<String> = objections.map(|it| it.to_string()).collect();
-    let mismatches = compare(&[((), &broker.cluster)], &controllers.file.cluster);
-    let blocking = mismatches.iter().filter(|mismatch| mismatch.kind != MismatchKind::Unverified);
-    let fixes: Vec<String> = blocking.flat_map(|mismatch| &mismatch.fixes).map(ToString::to_string).collect();
+    let theirs = broker.cluster.clone().revealed_by(&controllers.broker_file);
+    let mismatches = compare(&[((), &theirs)], &controllers.file.cluster);
+    let hidden: Vec<_> =
+        mismatches.iter().filter(|it| it.kind == MismatchKind::Unverified).map(|it| it.setting).collect();
+    if !hidden.is_empty() {
+        reasons.push(format!("it hides its values of {}: {REVEAL_HIDDEN}", hidden.join(", ")));
+    }
+    let fixes: Vec<String> = mismatches.iter().flat_map(|mismatch| &mismatch.fixes).map(ToString::to_string).collect();
     if !fixes.is_empty() {
         reasons.push(format!(
             "the controllers would not act on its settings (`zk2kraft preflight` explains why): in their configuration \
@@ -445,6 +453,29 @@ mod tests {
             inter_broker_listener: "IN".to_owned(),
             listeners: listeners.iter().map(|(name, protocol)| ((*name).to_owned(), *protocol)).collect(),
             ..ControllerSettings::default()
+        }
+    }
+
+    #[test]
+    fn a_hidden_value_holds_the_claim_back_in_both_modes_until_a_file_shows_it_or_it_is_accepted() {
+        let with_users = |users| [(AUTHORIZER, "kafka.security.authorizer.AclAuthorizer"), ("super.users", users)];
+        let running = broker("PLAINTEXT", &with_users("${hidden:value}"));
+        for (in_brokers_file, is_accepted, reason) in [
+            (None, "false", Some("--broker-config")),
+            (Some("User:admin"), "false", None),
+            (Some("User:other"), "false", Some("super.users=User:admin;User:other")),
+            (None, "true", None),
+        ] {
+            let own = with_users("User:admin").into_iter().chain([("zk2kraft.accept.super.users", is_accepted)]);
+            let controllers = ControllerSettings {
+                file: BrokerSettings::of(own),
+                broker_file: ClusterSettings::of_file(in_brokers_file.into_iter().flat_map(with_users)),
+                ..controllers(&[("IN", SecurityProtocol::PLAINTEXT)])
+            };
+            for in_migration_mode in [false, true] {
+                let found = reasons_against(&running, &controllers, in_migration_mode).concat();
+                assert!(reason.map_or(found.is_empty(), |part| found.contains(part)), "{in_brokers_file:?}: {found}");
+            }
         }
     }
 

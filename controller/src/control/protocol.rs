@@ -102,6 +102,9 @@ pub enum Request {
         release: KafkaRelease,
         /// Whether to check only if it is possible.
         dry_run: bool,
+        /// Whether to go on although brokers can't be asked for their settings.
+        #[serde(default)]
+        despite_brokers: bool,
     },
     /// Call off a hand-over that was begun and is not done.
     CallOffHandOver,

@@ -181,7 +181,7 @@ async fn what_changes_something_is_done_to_its_end_whoever_goes() {
     let handler = Arc::new(TwoSteps::default());
     let _server = ControlServer::start(dir.path(), Arc::<TwoSteps>::clone(&handler)).unwrap();
     let mut stream = UnixStream::connect(dir.path().join(SOCKET_FILE)).await.unwrap();
-    let request = Request::HandOver { release: "4.0".parse().unwrap(), dry_run: false };
+    let request = Request::HandOver { release: "4.0".parse().unwrap(), dry_run: false, despite_brokers: false };
     stream.write_all(&to_line(&request).unwrap()).await.unwrap();
     let mut first = [0; 1];
     stream.read_exact(&mut first).await.unwrap();

@@ -47,12 +47,17 @@ pub struct HandOverReport {
 
 impl Controller {
     /// Hands the log over, or only checks whether it could. Afterwards this controller and all that it reaches stop,
-    /// and hand their directories over.
+    /// and hand their directories over. With `despite_brokers` it goes on even if brokers can't be asked for their settings.
     ///
     /// # Errors
     /// Blocked, with every reason, and nothing was changed. Failed: the hand-over was begun, and the cluster has no
     /// active controller until it is finished or called off.
-    pub async fn hand_over(&self, release: KafkaRelease, dry_run: bool) -> Result<HandOverReport, Failure> {
+    pub async fn hand_over(
+        &self,
+        release: KafkaRelease,
+        dry_run: bool,
+        despite_brokers: bool,
+    ) -> Result<HandOverReport, Failure> {
         leads(&self.log).await?;
         let (image, quorum) = (self.log.image(), self.log.quorum());
         let Judgement { mut blockers, mut notes } = judge(&Standing {
@@ -62,7 +67,7 @@ impl Controller {
             successor: self.successor.as_ref(),
             authorizer: self.rules.admin.authorizer.as_ref(),
         });
-        blockers.extend(self.setting_blockers(false).await);
+        blockers.extend(self.setting_blockers(despite_brokers).await);
         let silent_max = Duration::from_millis(SILENT_MS);
         let (there, away): (Vec<_>, Vec<_>) =
             quorum.members.iter().partition(|member| member.silent.is_some_and(|silent| silent < silent_max));
@@ -163,7 +168,10 @@ pub(crate) async fn open_again(log: std::sync::Arc<KraftLog>, data_dir: std::pat
     let own = log.options().node_id;
     while log.seal() != Some(QuorumSeal::HandOverUndone) {
         let Ok(now) = log.leadership(None).await else { return };
+        // `--undo` leaves its note in any directory, but must not undo a rollback.
+        let is_rolled_back = matches!(log.seal(), Some(QuorumSeal::RollbackBegun | QuorumSeal::RolledBack));
         if now.leader == Some(own)
+            && !is_rolled_back
             && let Err(error) = log.set_seal(Some(QuorumSeal::HandOverUndone)).await
         {
             tracing::warn!(%error, "the log is not opened yet after the hand-over was undone; trying again");

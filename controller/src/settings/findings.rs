@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kafka_config::cluster_settings::{ClusterSettings, Fix, Mismatch, MismatchKind, compare};
+use kafka_config::cluster_settings::{ClusterSettings, Fix, Mismatch, MismatchKind, REVEAL_HIDDEN, compare};
 
 use crate::finding::{Code, Finding, Thing, named};
 
@@ -57,10 +57,11 @@ fn unloadable(mismatch: &Mismatch<Thing>) -> Vec<Finding> {
 
 fn unverified(mismatches: &[&Mismatch<Thing>]) -> Vec<Finding> {
     let names: Vec<&str> = mismatches.iter().map(|it| it.setting).collect();
-    let cause = format!("the controllers' values of {} were not compared, because brokers hide them", names.join(", "));
-    let remedy = "run `zk2kraft preflight` with --broker-config for every broker's file, and compare values that refer \
-                  to a broker's environment yourself";
-    for_each_broker(Code::SettingUnverified, mismatches, &cause, remedy)
+    let cause = format!(
+        "brokers hide their values of {}, and are not taken over until these were compared with the controllers'",
+        names.join(", ")
+    );
+    for_each_broker(Code::SettingUnverified, mismatches, &cause, REVEAL_HIDDEN)
 }
 
 fn for_each_broker(code: Code, mismatches: &[&Mismatch<Thing>], cause: &str, remedy: &str) -> Vec<Finding> {

@@ -58,6 +58,8 @@ pub(crate) struct SettingsCheck {
     security: ChannelSecurity,
     inter_broker_listener: String,
     own: ClusterSettings,
+    /// Stands for the values that brokers hide. It counts only for `go`, because the copy may be outdated days later.
+    broker_file: ClusterSettings,
     answers: tokio::sync::Mutex<BTreeMap<NodeId, CachedAnswer>>,
     /// The result of the last comparison; empty while this controller does not lead.
     found: Mutex<Vec<Finding>>,
@@ -69,6 +71,7 @@ impl SettingsCheck {
             security: brokers.channel.clone(),
             inter_broker_listener: brokers.inter_broker_listener.clone(),
             own: brokers.agreed.file.cluster.clone(),
+            broker_file: brokers.agreed.broker_file.clone(),
             answers: tokio::sync::Mutex::default(),
             found: Mutex::default(),
         }
@@ -136,6 +139,15 @@ fn running_brokers(image: &MetadataImage) -> impl Iterator<Item = (NodeId, &Arc<
     image.cluster().brokers().filter(move |(_, broker)| is_copied && !broker.fenced && !broker.in_controlled_shutdown)
 }
 
+/// A finding for each broker if there are some, and none of them runs: a comparison with nobody proves nothing.
+fn none_to_compare_with(image: &MetadataImage) -> Vec<Finding> {
+    let is_any_running = running_brokers(image).next().is_some();
+    let down = image.cluster().brokers().filter(|_| !is_any_running);
+    let cause = "no broker is running, so the controllers' settings can't be compared with theirs";
+    down.map(|(id, _)| Finding::new(Code::BrokerNotAsked, id, cause, "start one, or go on with --despite-brokers"))
+        .collect()
+}
+
 /// All differences, so that one correction of the file is enough; none unless one of them is in a protective setting.
 fn harmful_differences(brokers: &[(Thing, &ClusterSettings)], own: &ClusterSettings) -> Vec<Finding> {
     let is_harmful = |it: &Mismatch<Thing>| it.kind == MismatchKind::Differs && PROTECTIVE.contains(&it.setting);
@@ -174,38 +186,43 @@ fn sentences(found: &[Finding]) -> Vec<String> {
 }
 
 impl Controller {
-    /// Compares with the brokers in `/brokers/ids`, so that `go` refuses at once and with all lines to add. Returns
-    /// warnings about values that brokers hide. A broker that does not answer is left to the probe, which holds the
-    /// claim back.
+    /// Compares with the brokers in `/brokers/ids`, so that `go` refuses at once and with all lines to add. A
+    /// broker that does not answer is left to the probe, which holds the claim back.
     ///
     /// # Errors
-    /// Blocked: a broker or another controller has other settings.
-    pub(crate) async fn check_settings_for_go(&self) -> Result<Vec<String>, Failure> {
+    /// Blocked: a broker or another controller has other settings, or hidden ones can't be compared.
+    pub(crate) async fn check_settings_for_go(&self) -> Result<(), Failure> {
         const REFUSED: &str = "the brokers can't be taken over with the controllers' settings, and nothing was written";
-        let Some(check) = &self.settings_check else { return Ok(Vec::new()) };
+        let Some(check) = &self.settings_check else { return Ok(()) };
         let brokers = self.watch().borrow().brokers.clone();
         let asked = brokers.iter().filter_map(|(id, broker)| {
             let address = broker.endpoints.get(&check.inter_broker_listener)?;
-            Some(async move { (*id, answer_of(describe_broker(address, *id, &check.security).await)) })
+            Some(async move {
+                let answer = answer_of(describe_broker(address, *id, &check.security).await);
+                (*id, answer.map(|settings| settings.revealed_by(&check.broker_file)))
+            })
         });
         let answers = join_all(asked).await;
-        let found = judge(answers.iter().map(|(id, answer)| (*id, answer)), &check.own);
-        let (blockers, mut rest): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| it.severity == Severity::Blocker);
-        refuse(&blockers, REFUSED)
+        let mut found = judge(answers.iter().map(|(id, answer)| (*id, answer)), &check.own);
+        // For `preflight` this is only a warning, because the controllers may yet be given the file.
+        found.iter_mut().filter(|it| it.code == Code::SettingUnverified).for_each(|it| it.severity = Severity::Blocker);
+        found.retain(|it| it.severity == Severity::Blocker);
+        refuse(&found, REFUSED)
             .map_err(|failure| failure.next("restart the controllers, then run the same command again"))?;
         let others = self.controllers_with_other_settings();
         if !others.is_empty() {
             return Err(Failure::blocked(REFUSED).whys(others).next("restart those, then run the same command again"));
         }
-        rest.retain(|finding| finding.code == Code::SettingUnverified);
-        Ok(sentences(&rest))
+        Ok(())
     }
 
     /// Asks every running broker, and returns what keeps a migration from ending: settings that differ between them and
-    /// the controllers, or that could not be compared. With `despite_brokers` a broker need not answer.
+    /// the controllers, or that could not be compared. With `despite_brokers` no broker needs to answer.
     pub(crate) async fn setting_blockers(&self, despite_brokers: bool) -> Vec<String> {
         let Some(check) = &self.settings_check else { return Vec::new() };
-        let mut found = check.compare(&self.log.image(), true).await;
+        let image = self.log.image();
+        let mut found = check.compare(&image, true).await;
+        found.extend(none_to_compare_with(&image));
         found.retain(|it| it.severity == Severity::Blocker || (it.code == Code::BrokerNotAsked && !despite_brokers));
         [sentences(&found), self.controllers_with_other_settings()].concat()
     }
@@ -239,7 +256,19 @@ impl Controller {
 
 #[cfg(test)]
 mod tests {
+    use metadata_core::record::ZkMigrationState;
+
     use super::*;
+    use crate::roll::testkit::{broker, image};
+
+    #[test]
+    fn settings_are_not_taken_for_equal_if_every_broker_is_down() {
+        for (fenced, findings) in [(&[][..], 0), (&[true, true], 2), (&[true, false], 0)] {
+            let brokers = (1..).zip(fenced).map(|(id, fenced)| broker(id, false, *fenced));
+            let image = image(brokers.chain([ZkMigrationState::PostMigration.to_record().into()]));
+            assert_eq!(none_to_compare_with(&image).len(), findings, "{fenced:?}");
+        }
+    }
 
     #[test]
     fn a_controller_does_not_start_without_a_setting_that_protects_messages() {

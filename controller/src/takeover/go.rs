@@ -46,8 +46,6 @@ pub struct GoReport {
     pub without_controller: BTreeSet<String>,
     /// Controllers that don't respond, a sentence for each.
     pub out_of_step: Vec<String>,
-    /// Settings that could not be compared because brokers hide their values, as sentences.
-    pub unverified_settings: Vec<String>,
     /// After a trial, the broker that is the controller in ZooKeeper again.
     pub given_back_to: Option<i32>,
 }
@@ -85,7 +83,9 @@ impl Controller {
             _ => {}
         }
         // A takeover that is under way must come to its verdict.
-        let unverified_settings = if self.is_proved() { self.check_settings_for_go().await? } else { Vec::new() };
+        if self.is_proved() {
+            self.check_settings_for_go().await?;
+        }
         let is_trial = order.trial_seconds.is_some();
         // The verdict on an earlier order does not answer this one.
         told.send_replace(None);
@@ -100,7 +100,6 @@ impl Controller {
                     let ended = ended.ok().and_then(|ended| ended.clone()).ok_or_else(stopped)?;
                     let earlier = taken_over.filter(|_| ended != Verdict::Proved);
                     let report = earlier.unwrap_or_else(|| self.report(&self.left_out()));
-                    let report = GoReport { unverified_settings, ..report };
                     return judged(ended, is_trial, report, &status.borrow());
                 }
                 // Once the migration has ended, only the verdict is left to wait for.
@@ -148,7 +147,7 @@ impl Controller {
         let is_ready = |now: &Status| obstacles(now, without).is_empty();
         let is_ready = timeout(CHECKED_WITHIN, status.wait_for(is_ready)).await.is_ok_and(|ready| ready.is_ok());
         // Only now, because a controller that has just started does not know the brokers yet.
-        let unverified_settings = self.check_settings_for_go().await?;
+        self.check_settings_for_go().await?;
         if !is_ready {
             let now = status.borrow();
             return Err(advising(refused(obstacles(&now, without)), &now));
@@ -156,7 +155,7 @@ impl Controller {
         migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(in_words(&error)))?;
         let listeners =
             status.borrow().brokers.values().flat_map(|it| it.endpoints.keys().cloned()).collect::<BTreeSet<_>>();
-        Ok(GoReport { without_controller: &listeners - &self.found_at, unverified_settings, ..self.report(without) })
+        Ok(GoReport { without_controller: &listeners - &self.found_at, ..self.report(without) })
     }
 
     fn standing(&self, order: GoOrder) -> Standing {
@@ -173,14 +172,7 @@ impl Controller {
         let left_out = without.iter().copied().collect();
         let without_controller = without_controller(&self.log.image(), &self.found_at);
         let out_of_step = self.quorum().out_of_step();
-        GoReport {
-            brokers,
-            left_out,
-            without_controller,
-            out_of_step,
-            unverified_settings: Vec::new(),
-            given_back_to: None,
-        }
+        GoReport { brokers, left_out, without_controller, out_of_step, given_back_to: None }
     }
 
     /// Answers a repeated `go` after the takeover, by the present state of the brokers. From now on only the

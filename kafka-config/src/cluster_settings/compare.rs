@@ -22,6 +22,10 @@ use super::values::{
 use crate::kraft_mode::removed::advice;
 use crate::{Properties, is_secret};
 
+/// What to do about [`MismatchKind::Unverified`].
+pub const REVEAL_HIDDEN: &str = "give a copy of a broker's file to `preflight` and `migrate` with --broker-config. If a \
+    value is not in that file, compare it yourself, and add zk2kraft.accept.SETTING=true to the controllers' file";
+
 /// A setting on which the controllers would not act as the brokers do, or may not. It contains no secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mismatch<B> {

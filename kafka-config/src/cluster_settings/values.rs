@@ -186,6 +186,11 @@ impl ClusterSettings {
         self
     }
 
+    /// Whether it has a setting whose value a running broker hides.
+    pub fn has_hidden(&self) -> bool {
+        self.entries.keys().any(|key| role_of(key) == Some(Role::Hidden))
+    }
+
     /// Only the settings whose values a running broker hides, and the authorizer that they belong to.
     #[must_use]
     pub fn hidden_part(mut self) -> Self {

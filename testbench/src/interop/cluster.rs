@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
+use kafka_config::cluster_settings::{ACCEPT_PREFIX, Role, is_compared, role_of};
 use store_zk::client::config::{Credentials, Secret, ZkClientConfig};
 use store_zk::testkit::server::ZkServer;
 
@@ -174,8 +175,15 @@ impl ZkModeCluster {
     /// The settings of its first broker that controllers must share with it.
     pub fn shared_settings(&self) -> Properties {
         let first = self.brokers.iter().take(1).flat_map(|broker| broker.spec().properties.iter());
-        let shared = first.filter(|(key, _)| kafka_config::cluster_settings::is_compared(key));
+        let shared = first.filter(|(key, _)| is_compared(key));
         shared.fold(Properties::new(), |settings, (key, value)| settings.with(key, value))
+    }
+
+    /// [`Self::shared_settings`] for our controllers. They are the brokers' own, so those that brokers hide are accepted.
+    pub fn controller_settings(&self) -> Properties {
+        let shared = self.shared_settings();
+        let hidden = shared.iter().map(|(key, _)| key).filter(|key| role_of(key) == Some(Role::Hidden));
+        hidden.fold(shared.clone(), |settings, key| settings.with(&format!("{ACCEPT_PREFIX}{key}"), true))
     }
 
     /// The value of `zookeeper.connect` of its brokers.

@@ -28,7 +28,7 @@ async fn finalized(number: u64) -> (Trio, NodeId) {
         start(&mut trio, id).await;
     }
     let leader = trio.leader().await;
-    let early = trio.of(leader).hand_over(KafkaRelease::V3_9, false).await.unwrap_err();
+    let early = trio.of(leader).hand_over(KafkaRelease::V3_9, false, false).await.unwrap_err();
     assert_eq!(early.exit(), Exit::Blocked);
     assert!(early.to_string().contains("run `finalize` first"), "{early}");
     trio.of(leader).finalize(true).await.unwrap();
@@ -39,12 +39,12 @@ async fn finalized(number: u64) -> (Trio, NodeId) {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_controller_has_all_of_the_log_when_it_is_handed_over_and_can_take_it_back() {
     let (trio, leader) = finalized(441).await;
-    let looked = trio.of(leader).hand_over(KafkaRelease::V3_9, true).await.unwrap();
+    let looked = trio.of(leader).hand_over(KafkaRelease::V3_9, true, false).await.unwrap();
     assert!(looked.dry_run && looked.left_behind.is_empty());
     trio.make(leader, "after the look").await.unwrap_err();
     trio.make(leader, "after-the-look").await.unwrap();
 
-    let done = trio.of(leader).hand_over(KafkaRelease::V3_9, false).await.unwrap();
+    let done = trio.of(leader).hand_over(KafkaRelease::V3_9, false, false).await.unwrap();
     assert_eq!((&done.complete[..], done.left_behind.len()), (&IDS.map(|id| id.0)[..], 0));
     trio.make(leader, "too-late").await.unwrap_err();
     all_end(&trio, &IDS).await;
@@ -62,7 +62,7 @@ async fn every_controller_has_all_of_the_log_when_it_is_handed_over_and_can_take
     // A majority is enough to continue.
     let leader = acts_again(&trio, &IDS[..2]).await;
     trio.refused(IDS[2]).await;
-    trio.of(leader).hand_over(KafkaRelease::V3_9, false).await.unwrap();
+    trio.of(leader).hand_over(KafkaRelease::V3_9, false, false).await.unwrap();
     all_end(&trio, &IDS[..2]).await;
 }
 
@@ -95,7 +95,7 @@ async fn a_controller_out_of_reach_is_left_behind_and_is_one_of_them_again_once_
     let away = IDS.into_iter().find(|id| *id != leader).unwrap();
     trio.cut(away, From::Peers);
     trio.make(leader, "without-it").await.unwrap();
-    let done = trio.of(leader).hand_over("4.0".parse().unwrap(), false).await.unwrap();
+    let done = trio.of(leader).hand_over("4.0".parse().unwrap(), false, false).await.unwrap();
     assert_eq!(done.left_behind, [away.0]);
     let there: Vec<NodeId> = IDS.into_iter().filter(|id| *id != away).collect();
     assert_eq!(done.complete, there.iter().map(|id| id.0).collect::<Vec<_>>());
@@ -115,7 +115,15 @@ async fn a_controller_out_of_reach_is_left_behind_and_is_one_of_them_again_once_
     let leader = acts_again(&trio, &IDS).await;
     let end = trio.of(leader).status().await.log_end_offset;
     trio.until(away, "it has what it lacked", |status| status.log_end_offset >= end).await;
-    let again = trio.of(leader).hand_over(KafkaRelease::V3_9, false).await.unwrap();
+    // It still has its note, and knows from the start that the hand-over was undone.
+    let follower = IDS.into_iter().find(|id| *id != leader).unwrap();
+    trio.stop(follower).await;
+    HandedOver::take_back(&trio.data_dir(follower)).unwrap();
+    start(&mut trio, follower).await;
+    trio.make(leader, "after-its-restart").await.unwrap();
+    let end = trio.of(leader).status().await.log_end_offset;
+    trio.until(follower, "it is back", |status| status.log_end_offset >= end).await;
+    let again = trio.of(leader).hand_over(KafkaRelease::V3_9, false, false).await.unwrap();
     assert!(again.left_behind.is_empty(), "{again:?}");
     all_end(&trio, &IDS).await;
 }

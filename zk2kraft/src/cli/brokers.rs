@@ -13,7 +13,8 @@ use clap::{Args, ValueEnum};
 use controller::ServeBrokers;
 use controller::failure::Failure;
 use controller::hand_over::{OwnListener, Successor};
-use kafka_config::{ListenerVoters, SecurityProtocol, Voters, address_of};
+use kafka_config::cluster_settings::ClusterSettings;
+use kafka_config::{BrokerConfig, ListenerVoters, SecurityProtocol, Voters, address_of};
 use metadata_core::id::NodeId;
 
 use super::zookeeper::ZooKeeperArgs;
@@ -86,6 +87,11 @@ pub struct BrokersArgs {
     /// (sasl.*, ssl.truststore.*, ssl.keystore.*)
     #[arg(long, value_name = "FILE", help_heading = "Brokers")]
     pub broker_client_config: Option<PathBuf>,
+
+    /// A copy of any one broker's configuration file, to compare the settings that running brokers hide, such as
+    /// super.users. If they have such settings, it is required until the takeover
+    #[arg(long, value_name = "FILE", help_heading = "Brokers")]
+    pub broker_config: Option<PathBuf>,
 }
 
 /// Kafka's `ssl.client.auth`.
@@ -183,6 +189,7 @@ impl BrokersArgs {
             ("--broker-listener-key", &self.broker_listener_key),
             ("--broker-listener-ca", &self.broker_listener_ca),
             ("--broker-client-config", &self.broker_client_config),
+            ("--broker-config", &self.broker_config),
         ];
         all.into_iter().filter_map(|(flag, file)| Some((flag, file.as_deref()?)))
     }
@@ -245,6 +252,7 @@ impl BrokersArgs {
             inter_broker_listener: inter_broker_listener.clone(),
             listeners: among_brokers.iter().flat_map(protocols).collect(),
             own_listener: self.controller_listener_name.to_uppercase(),
+            broker_file: self.broker_file()?,
             ..file.controller_settings()?
         };
         Ok(Some(ServeBrokers {
@@ -256,6 +264,15 @@ impl BrokersArgs {
             agreed,
             channel,
         }))
+    }
+
+    fn broker_file(&self) -> Result<ClusterSettings, Failure> {
+        let file = self.broker_config.as_deref().map(BrokerConfig::read).transpose().map_err(|error| {
+            Failure::failed("the broker's configuration can't be read")
+                .because(&error)
+                .next("check --broker-config; after the takeover you can leave it out")
+        })?;
+        Ok(file.map(|file| ClusterSettings::of_file(file.all())).unwrap_or_default())
     }
 
     /// Refuses to be the open door of a cluster whose brokers authenticate to each other, unless the file asks for it.

@@ -95,6 +95,9 @@ impl Known {
         if !self.choices.has_file && self.lacking_in_file().is_some() {
             shared += &format!(" --zookeeper-config {FILE}");
         }
+        if self.choices.has_hidden_settings {
+            shared += " --broker-config /etc/kafka/copy-of-a-brokers-server.properties";
+        }
         if !self.choices.migration_mode {
             shared += &format!(" --one-restart {}", at(ONE_RESTART));
         }

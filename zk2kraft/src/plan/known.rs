@@ -39,6 +39,8 @@ pub struct Choices {
     pub has_file: bool,
     /// `listener.security.protocol.map` in that file.
     pub protocol_map: Option<String>,
+    /// Whether that file has settings that running brokers hide, so that the controllers need a broker's file.
+    pub has_hidden_settings: bool,
     /// `--broker-client-config`, if it was given.
     pub client_flag: String,
     /// `--metadata-version`, unless it is the default.

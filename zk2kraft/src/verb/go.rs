@@ -53,8 +53,6 @@ pub(crate) async fn run(args: Args, _shell: &Shell) -> VerbResult {
         }
     };
     let outcome = if dry_run { foretold(&report, within) } else { told(&report, trial) };
-    let outcome =
-        report.unverified_settings.iter().fold(outcome, |outcome, why| outcome.say(format!("WARNING: {why}")));
     Ok(outcome.fields(crate::cli::fields_of(&report)).field("dry_run", dry_run))
 }
 

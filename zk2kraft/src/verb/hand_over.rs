@@ -28,6 +28,10 @@ pub struct Args {
     #[arg(long)]
     dry_run: bool,
 
+    /// Go on even if the controllers' settings can't be compared, because no broker runs or one does not answer
+    #[arg(long, requires = "to")]
+    despite_brokers: bool,
+
     /// Wait at most this many seconds for Kafka's controllers to take over, then check that every partition has its
     /// leader
     #[arg(long, value_name = "SECONDS", conflicts_with_all = ["undo", "dry_run"], value_parser = clap::value_parser!(u64).range(1..=86_400))]
@@ -70,7 +74,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     if HandedOver::is_given(&leader) {
         before.check()?;
     }
-    let request = Request::HandOver { release, dry_run: args.dry_run };
+    let request = Request::HandOver { release, dry_run: args.dry_run, despite_brokers: args.despite_brokers };
     let report = ask::<HandOverReport>(&leader, &request, awaiting_scrapes(shell)).await?.ok_or_else(|| {
         Failure::failed("no controller answers")
             .why("only running controllers can make sure that all of them have the whole log")
@@ -98,7 +102,7 @@ async fn from_afar(args: &Args, shell: &Shell) -> VerbResult {
         return Err(Failure::usage("--wait, --undo and --left-behind work on a controller's files")
             .next("run this on the machine of a controller, with its directory as --data-dir"));
     };
-    let request = Request::HandOver { release, dry_run: args.dry_run };
+    let request = Request::HandOver { release, dry_run: args.dry_run, despite_brokers: args.despite_brokers };
     let outcome =
         conclude(&args.controllers.leader().await?.ask_with_progress(&request, awaiting_scrapes(shell)).await?);
     if args.dry_run {

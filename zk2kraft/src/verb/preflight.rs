@@ -119,9 +119,11 @@ impl Args {
         let file = zookeeper_config.as_ref().map(|file| flag("zookeeper-config", file));
         let client = self.way.broker_client_config.as_ref().map(|file| flag("broker-client-config", file));
         let version = Some(self.metadata_version).filter(|it| *it != MetadataVersion::LATEST_PRODUCTION);
+        let plan = Plan::read(&self.zookeeper)?;
         Ok(Choices {
             has_file: zookeeper_config.is_some(),
-            protocol_map: Plan::read(&self.zookeeper)?.protocol_map,
+            has_hidden_settings: plan.controllers.file.cluster.has_hidden(),
+            protocol_map: plan.protocol_map,
             zookeeper_flags: connect.into_iter().chain(file).collect(),
             client_flag: client.unwrap_or_default(),
             version_flag: version.map(|it| flag("metadata-version", it.to_string())).unwrap_or_default(),

@@ -180,6 +180,7 @@ async fn all_the_way(lab: &Lab, tools: &Tools, shape: &Shape, crossed: &mut Cros
         }
         flags.extend(["--broker-listener-client-auth", "none"].map(str::to_owned));
     }
+    flags.extend(["--broker-config".to_owned(), file.display().to_string()]);
     let mut controller = Controller::start(&folder, &controllers, &flags)?;
     let crossing = controller.roll(tools, (&file, &changed), &mut broker, crossed).await;
     end(&mut controller.child).await;

@@ -35,7 +35,7 @@ impl Ours {
         let folder = new_folder(cluster);
         let config = cluster.folder().join("controllers.properties");
         let mut settings = cluster
-            .shared_settings()
+            .controller_settings()
             .with("zookeeper.connect", cluster.zookeeper_connect())
             .with("zookeeper.session.timeout.ms", 18_000)
             .with("password.encoder.secret", PASSWORD_ENCODER_SECRET);

@@ -110,7 +110,7 @@ impl Ours {
         let (config, data_dir, said) = (place(".properties"), place(""), place(".log"));
         let zookeeper = cluster.zookeeper_connect();
         let settings = cluster
-            .shared_settings()
+            .controller_settings()
             .with("zookeeper.connect", &zookeeper)
             .with("zookeeper.session.timeout.ms", 30_000)
             .with("password.encoder.secret", PASSWORD_ENCODER_SECRET);
