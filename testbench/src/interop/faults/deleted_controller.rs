@@ -5,11 +5,9 @@
 //! leader epoch; if that one leads again, these messages are truncated.
 
 use controller::failure::Failure;
-use kafka_protocol::messages::ElectLeadersRequest;
-use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use store_zk::client::ZkOp;
 
-use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, topic_name, until};
+use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
 
 const STATE: &str = "/brokers/topics/orders/partitions/0/state";
 
@@ -20,22 +18,14 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.fill_topic("events", &[&[1, 0]], 100).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
-    let orders = TopicPartitions::default().with_topic(topic_name("orders")).with_partitions(vec![0]);
-    let election = ElectLeadersRequest::default().with_topic_partitions(Some(vec![orders]));
-    until("broker 0 leads again", async || {
-        cluster.client.ask(0, &election, 1).await.is_ok() && leader(&cluster).await == Some(0)
-    })
-    .await?;
-    cluster.wait_until_in_sync().await?;
+    cluster.elect_preferred_leader("orders", 0).await?;
 
     run.step("delete /controller");
     let deleted = cluster.zookeeper.write(vec![ZkOp::delete("/controller", None)]).await;
     let seen = deleted.as_ref().map_or_else(ToString::to_string, |()| "it was deleted".to_owned());
     if run.check("a plain `delete /controller` fails", deleted.is_err(), seen) {
         run.step("deleteall /controller");
-        let children = cluster.zookeeper.children("/controller").await?;
-        let paths = children.iter().map(|child| format!("/controller/{child}")).chain(["/controller".to_owned()]);
-        cluster.zookeeper.write(paths.map(|path| ZkOp::delete(path, None)).collect()).await?;
+        cluster.zookeeper.delete_controller().await?;
     }
     until("broker 1 is the controller and the leader", async || {
         cluster.zookeeper.controller().await == Some(1) && leader(&cluster).await == Some(1)

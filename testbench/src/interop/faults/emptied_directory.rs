@@ -1,5 +1,5 @@
 //! During the roll a broker comes back with an empty, formatted log directory, for example because its volume was not
-//! mounted.
+//! mounted. The controller is restarted meanwhile.
 //!
 //! Replicas that others have too catch up. A partition with a single replica is in sync at once, and empty, so only its
 //! end offset from before the restart shows the loss.
@@ -21,6 +21,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     roll.next_request().await?.ok_or_else(|| Failure::failed("`roll` has restarted no broker"))?;
     run.step("`roll` restarts broker 0, which finds an empty directory");
     cluster.brokers[0].stop().await?;
+    cluster.start_controllers().await?;
     let (log_dir, volume) = (cluster.brokers[0].log_dirs[0].clone(), run.folder.join("unmounted-volume"));
     let cluster_id = cluster.zookeeper.get("/cluster/id").await?.unwrap_or_default();
     let formatted = Properties::new()

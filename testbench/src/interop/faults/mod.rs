@@ -4,6 +4,7 @@
 //! follows the program's advice, and ends with a cluster that works. [`harness`] has what they share. To add one, write
 //! its module and give it a row in [`SCENARIOS`] and in docs/testbench.md.
 
+mod awaited_topic;
 mod deleted_controller;
 mod down_at_go;
 mod early_dry_run;
@@ -11,6 +12,7 @@ mod emptied_directory;
 mod failed_disk;
 mod failing_trial;
 mod harness;
+mod hidden_settings;
 mod left_out_broker;
 mod moved_settings;
 mod no_spare_replica;
@@ -18,6 +20,7 @@ mod old_tools;
 mod permanent_trial;
 mod report;
 mod restored_zookeeper;
+mod two_leaders;
 mod unanswered_rollback;
 mod undone_hand_over;
 mod unseen_restart;
@@ -57,6 +60,8 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "unseen-restart", labels: &["C2"], run: |run| Box::pin(unseen_restart::run(run)) },
     Scenario { name: "without-go", labels: &["C3"], run: |run| Box::pin(without_go::run(run)) },
     Scenario { name: "deleted-controller", labels: &["C4"], run: |run| Box::pin(deleted_controller::run(run)) },
+    Scenario { name: "two-leaders", labels: &["C4"], run: |run| Box::pin(two_leaders::run(run)) },
+    Scenario { name: "hidden-settings", labels: &["C5"], run: |run| Box::pin(hidden_settings::run(run)) },
     Scenario { name: "moved-settings", labels: &["C5"], run: |run| Box::pin(moved_settings::run(run)) },
     Scenario { name: "vanishing-brokers", labels: &["C6"], run: |run| Box::pin(vanishing_brokers::run(run)) },
     Scenario { name: "down-at-go", labels: &["C7"], run: |run| Box::pin(down_at_go::run(run)) },
@@ -69,6 +74,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "undone-hand-over", labels: &["C11"], run: |run| Box::pin(undone_hand_over::run(run)) },
     Scenario { name: "early-dry-run", labels: &["C12"], run: |run| Box::pin(early_dry_run::run(run)) },
     Scenario { name: "permanent-trial", labels: &["C12"], run: |run| Box::pin(permanent_trial::run(run)) },
+    Scenario { name: "awaited-topic", labels: &["C13"], run: |run| Box::pin(awaited_topic::run(run)) },
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
 ];
 

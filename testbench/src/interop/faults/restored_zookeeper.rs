@@ -1,11 +1,11 @@
-//! ZooKeeper is restored from a backup that was made before a right was revoked.
+//! ZooKeeper is restored from a backup that was made before a right was revoked. The leading controller dies right
+//! after the revocation, so only the others can notice the restore.
 //!
 //! Brokers in ZooKeeper mode write access control entries to ZooKeeper themselves, so the log follows what it finds there.
 //! It must not follow a ZooKeeper that has gone back in time, or the revoked right returns.
 
 use std::fs;
-use std::io;
-use std::path::Path;
+use std::time::Duration;
 
 use controller::failure::Failure;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
@@ -13,9 +13,15 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 use kafka_protocol::protocol::StrBytes;
+use tokio::time::sleep;
 
-use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
+use super::harness::{Cluster, REACTION_MAX, Run, Setup, copy_files, eventually, until};
 use crate::interop::lab::failed;
+
+/// Long enough for all controllers to know everything before the revocation.
+const QUIET_FOR: Duration = Duration::from_secs(2);
+/// A tenth of the time between the controllers' regular announcements.
+const DIES_AFTER: Duration = Duration::from_millis(100);
 
 const PRINCIPAL: &str = "User:mallory";
 const ZNODE: &str = "/kafka-acl/Topic/payments";
@@ -29,9 +35,11 @@ const ACLS_VERSION: i16 = 2;
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let setup = Setup::brokers(1)
+        .controllers(3)
         .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .controller_setting("authorizer.class.name", STANDARD_AUTHORIZER)
-        .setting("super.users", "User:ANONYMOUS");
+        .setting("super.users", "User:ANONYMOUS")
+        .controller_setting("zk2kraft.accept.super.users", "true");
     let mut cluster = Cluster::start(run, setup).await?;
     cluster.fill_topic("payments", &[&[0]], 100).await?;
     grant(&cluster).await?;
@@ -41,16 +49,21 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 
     run.step("ZooKeeper is backed up, and then the right is revoked");
     let (data, backup) = (cluster.zookeeper.server.folder().join("data/version-2"), run.folder.join("backup"));
-    copy_files(&data, &backup).map_err(Failure::unwritten(&backup))?;
+    copy_files(&data, &backup)?;
+    let leader = cluster.leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+    sleep(QUIET_FOR).await;
     revoke(&cluster).await?;
+    sleep(DIES_AFTER).await;
+    cluster.controllers.signal(leader, "KILL")?;
     until("the right is revoked on both sides", async || {
         is_granted_by_broker(&cluster).await == Some(false) && is_granted_in_zookeeper(&cluster).await == Some(false)
     })
     .await?;
 
-    run.step("ZooKeeper is restored");
+    run.step("the leader has died, and ZooKeeper is restored");
     cluster.zookeeper.server.kill();
-    fs::remove_dir_all(&data).and_then(|()| copy_files(&backup, &data)).map_err(Failure::unwritten(&data))?;
+    fs::remove_dir_all(&data).map_err(Failure::unwritten(&data))?;
+    copy_files(&backup, &data)?;
     fs::remove_dir_all(&backup).map_err(Failure::unwritten(&backup))?;
     let restarted = cluster.zookeeper.server.restart().await;
     restarted.map_err(|error| Failure::failed("ZooKeeper does not start again").because(&error))?;
@@ -60,6 +73,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     .await;
     let warnings = cluster.operator.status().await["warnings"].to_string();
     run.check("`status` says that ZooKeeper went back in time", is_named, format_args!("warnings {warnings}"));
+    cluster.controllers.restart(|id| id == leader)?;
     let verify = cluster.operator.run(&["verify"]).await?;
     run.check("`verify` names the difference", !verify.succeeded() && verify.text.contains("payments"), &verify);
     let finalize = cluster.operator.run(&["finalize", "--dry-run"]).await?;
@@ -81,11 +95,6 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 fn check_revoked(run: &Run, promise: &str, is_granted: Option<bool>) {
     let seen = is_granted.map_or("no answer", |is_granted| if is_granted { "it is granted" } else { "it is revoked" });
     run.check(promise, is_granted == Some(false), seen);
-}
-
-fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir(to)?;
-    fs::read_dir(from)?.try_for_each(|file| file.and_then(|it| fs::copy(it.path(), to.join(it.file_name()))).map(drop))
 }
 
 async fn grant(cluster: &Cluster<'_>) -> Result<(), Failure> {

@@ -3,7 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
@@ -131,10 +131,13 @@ impl Client {
     /// # Errors
     /// They were not acknowledged: the name of Kafka's error, or another reason.
     pub(crate) async fn try_write(&self, via: i32, topic: &str, partition: i32, count: u64) -> Result<(), String> {
-        let leader = self.leader(via, topic, partition).await?;
         let first = self.next_message.replace(self.next_message.get() + count);
-        let messages = first..first + count;
-        let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch(messages.clone())?));
+        self.produce(via, topic, partition, (first..first + count).collect()).await
+    }
+
+    async fn produce(&self, via: i32, topic: &str, partition: i32, messages: BTreeSet<u64>) -> Result<(), String> {
+        let leader = self.leader(via, topic, partition).await?;
+        let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch(&messages)?));
         let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![data]);
         let request =
             ProduceRequest::default().with_acks(-1).with_timeout_ms(REQUEST_TIMEOUT_MS).with_topic_data(vec![data]);
@@ -154,6 +157,26 @@ impl Client {
         })
         .await;
         written.map_err(|reason| Failure::failed(format!("{topic}-{partition} takes no writes")).why(reason))
+    }
+
+    /// Produces the messages in these copies of a partition's directory that the partition lacks. Returns how many.
+    pub(crate) async fn produce_again(
+        &self,
+        via: i32,
+        topic: &str,
+        partition: i32,
+        copies: &[PathBuf],
+    ) -> Result<usize, String> {
+        let mut lacking = BTreeSet::new();
+        for copy in copies {
+            lacking.extend(messages_in_directory(copy)?);
+        }
+        lacking = &lacking - &self.read(via, topic, partition).await?;
+        let count = lacking.len();
+        if count > 0 {
+            self.produce(via, topic, partition, lacking).await?;
+        }
+        Ok(count)
     }
 
     /// The messages that a consumer gets from a partition.
@@ -190,7 +213,7 @@ impl Client {
 }
 
 /// One record batch with these messages.
-fn batch(messages: Range<u64>) -> Result<Bytes, String> {
+fn batch(messages: &BTreeSet<u64>) -> Result<Bytes, String> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let record = |(index, message): (i32, u64)| Record {
         transactional: false,
@@ -207,10 +230,16 @@ fn batch(messages: Range<u64>) -> Result<Bytes, String> {
         value: Some(Bytes::copy_from_slice(&message.to_be_bytes())),
         headers: Default::default(),
     };
-    let records: Vec<_> = (0..).zip(messages).map(record).collect();
+    let records: Vec<_> = (0..).zip(messages.iter().copied()).map(record).collect();
     let (mut bytes, options) = (BytesMut::new(), RecordEncodeOptions { version: 2, compression: Compression::None });
     RecordBatchEncoder::encode(&mut bytes, &records, &options).map_err(|error| error.to_string())?;
     Ok(bytes.freeze())
+}
+
+/// A scenario never fills the first segment.
+fn messages_in_directory(replica: &Path) -> Result<BTreeSet<u64>, String> {
+    let segment = replica.join("00000000000000000000.log");
+    messages_in(std::fs::read(&segment).map_err(|error| format!("{}: {error}", segment.display()))?.into())
 }
 
 fn messages_in(mut batches: Bytes) -> Result<BTreeSet<u64>, String> {

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use controller::failure::Failure;
+use kafka_protocol::messages::ElectLeadersRequest;
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use metadata_core::id::NodeId;
 use tokio::time::timeout;
 
 use super::brokers::Broker;
-use super::client::Client;
+use super::client::{Client, topic_name};
 use super::controllers::Controllers;
 use super::operator::{CommandOutput, Operator};
 use super::run::Run;
@@ -174,6 +176,18 @@ impl<'a> Cluster<'a> {
         self.brokers[id].start_in_kraft_mode().await?;
         let within = STEP_MAX.as_secs().to_string();
         self.operator.require(&["wait", "--broker", &id.to_string(), "--within", &within]).await.map(drop)
+    }
+
+    /// Has broker `id` lead the first partition of a topic again, of which it is the preferred leader.
+    pub(crate) async fn elect_preferred_leader(&self, topic: &str, id: i32) -> Result<(), Failure> {
+        let partition = TopicPartitions::default().with_topic(topic_name(topic)).with_partitions(vec![0]);
+        let election = ElectLeadersRequest::default().with_topic_partitions(Some(vec![partition]));
+        until(&format!("broker {id} leads {topic} again"), async || {
+            self.client.ask(id, &election, 1).await.is_ok()
+                && self.client.partition(id, topic, 0).await.is_ok_and(|it| it.leader == Some(id))
+        })
+        .await?;
+        self.wait_until_in_sync().await
     }
 
     fn any_broker(&self) -> Result<i32, Failure> {

@@ -96,6 +96,12 @@ impl Controllers {
         members.filter_map(|member| Some(member.ended()?.code)).collect()
     }
 
+    /// Whether the log of one of them has this text.
+    pub(crate) fn has_logged(&self, text: &str) -> bool {
+        let logs = self.fleet.iter().flat_map(|fleet| self.voters.0.keys().map(|id| fleet.log_file(*id)));
+        logs.filter_map(|file| std::fs::read_to_string(file).ok()).any(|log| log.contains(text))
+    }
+
     /// The HTTP status of `/health` at one of them, and the body.
     pub(super) async fn health(&self, id: NodeId) -> Option<(u16, String)> {
         let log = std::fs::read_to_string(self.fleet.as_ref()?.log_file(id)).ok()?;

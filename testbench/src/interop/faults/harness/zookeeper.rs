@@ -49,6 +49,13 @@ impl ZooKeeper {
         Ok(self.session().await?.multi(operations).await.map(drop)?)
     }
 
+    /// `deleteall /controller`.
+    pub(crate) async fn delete_controller(&self) -> Result<(), Failure> {
+        let children = self.children("/controller").await?;
+        let paths = children.iter().map(|child| format!("/controller/{child}")).chain(["/controller".to_owned()]);
+        self.write(paths.map(|path| ZkOp::delete(path, None)).collect()).await
+    }
+
     /// The id in `/controller`, if there is one.
     pub(crate) async fn controller(&self) -> Option<i32> {
         self.get("/controller").await.ok()??["brokerid"].as_i64()?.try_into().ok()

@@ -1,0 +1,48 @@
+//! The controllers' file opens the cluster to everybody, and the brokers' file does not. A running broker reports that it
+//! has this setting, but not its value.
+
+use controller::failure::Failure;
+use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
+
+use super::harness::{Cluster, Run, Setup, until};
+
+const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let setup = Setup::brokers(1)
+        .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
+        .controller_setting("authorizer.class.name", STANDARD_AUTHORIZER)
+        .setting("super.users", "User:ANONYMOUS")
+        .broker_setting(ALLOW_EVERYONE, "false")
+        .controller_setting(ALLOW_EVERYONE, "true");
+    let mut cluster = Cluster::start(run, setup).await?;
+    cluster.fill_topic("payments", &[&[0]], 100).await?;
+    cluster.start_controllers().await?;
+    let go = cluster.operator.run(&["go"]).await?;
+    if !run.check("`go` asks for a broker's file", go.was_refused() && go.text.contains("--broker-config"), &go) {
+        return cluster.check_works().await;
+    }
+
+    run.step("the controller starts with a broker's file");
+    restart_with_file(&mut cluster).await?;
+    let go = cluster.operator.run(&["go"]).await?;
+    let has_line = go.text.contains(&format!("{ALLOW_EVERYONE}=false"));
+    run.check("`go` refuses, and prints the line to add", go.was_refused() && has_line, &go);
+
+    run.step("the line is added");
+    cluster.controllers.settings.set(ALLOW_EVERYONE, "false");
+    restart_with_file(&mut cluster).await?;
+    let go = cluster.operator.run(&["go"]).await?;
+    run.check("`go` succeeds", go.succeeded(), &go);
+
+    run.step("the controller is restarted without the broker's file");
+    cluster.start_controllers().await?;
+    cluster.check_health().await;
+    cluster.check_works().await
+}
+
+async fn restart_with_file(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+    let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
+    cluster.controllers.launch(&["--broker-config", &file])?;
+    until("a controller leads", async || cluster.leading_controller().await.is_some()).await
+}

@@ -1,0 +1,81 @@
+//! The controllers are cut off from ZooKeeper, and an operator removes `/controller` to get a controller again.
+//!
+//! Meanwhile a follower has dropped out of an ISR, which ZooKeeper does not know. The broker that becomes the controller
+//! makes it the leader, and later moves the partition on to a broker that the log has in its ISR. So ZooKeeper's last
+//! state looks harmless, but only the broker in KRaft mode still has the messages of that time.
+
+use controller::failure::Failure;
+
+use super::harness::{Cluster, REACTION_MAX, Run, Setup, copy_files, eventually, until};
+use crate::interop::lab::failed;
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
+    cluster.fill_topic("orders", &[&[0, 2, 1]], 100).await?;
+    cluster.take_over().await?;
+    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.elect_preferred_leader("orders", 0).await?;
+
+    run.step("the controller loses ZooKeeper, and broker 2 drops out of the ISR");
+    cluster.controllers.link.cut();
+    cluster.brokers[2].signal("STOP")?;
+    // A follower only lags once there is something to fetch.
+    cluster.client.write(0, "orders", 0, 1).await?;
+    until("the ISR lacks broker 2", async || {
+        cluster.client.partition(0, "orders", 0).await.is_ok_and(|it| !it.isr.contains(&2))
+    })
+    .await?;
+    cluster.client.write(0, "orders", 0, 200).await?;
+
+    run.step("deleteall /controller; broker 2 leads, and after its restart broker 1");
+    cluster.controllers.kill();
+    // Otherwise broker 2 would catch up before it is elected.
+    cluster.brokers[0].signal("STOP")?;
+    cluster.brokers[2].signal("CONT")?;
+    cluster.zookeeper.delete_controller().await?;
+    until("broker 2 leads", async || leader(&cluster).await == Some(2)).await?;
+    cluster.client.write(1, "orders", 0, 50).await?;
+    cluster.brokers[2].stop().await?;
+    cluster.brokers[2].start().await?;
+    until("broker 1 leads", async || leader(&cluster).await == Some(1)).await?;
+    cluster.brokers[0].signal("CONT")?;
+    cluster.controllers.link.heal();
+
+    run.step("the controller starts with --overrule-zk-governed");
+    let codes = exit_codes_with(&mut cluster, &["--overrule-zk-governed"]).await?;
+    let is_named = cluster.controllers.has_logged("orders-0 (broker 0 in the log, broker 1 in ZooKeeper)");
+    let is_refused = codes == [Some(3)] && is_named;
+    if !run.check("it stops with 3, and names the partition", is_refused, format_args!("{codes:?}")) {
+        return cluster.check_works().await;
+    }
+    let codes = exit_codes_with(&mut cluster, &[]).await?;
+    if !run.check("a start without the flag does not get around that", codes == [Some(3)], format_args!("{codes:?}")) {
+        return cluster.check_works().await;
+    }
+
+    run.step("both replicas are saved, the loss is accepted, and what is missing is produced again");
+    let copies = [0, 1].map(|id| run.folder.join(format!("saved-from-broker-{id}")));
+    for (broker, copy) in cluster.brokers.iter().zip(&copies) {
+        copy_files(&broker.replica_dir("orders-0")?, copy)?;
+    }
+    cluster.controllers.launch(&["--overrule-zk-governed", "--despite-loss"])?;
+    until("the controller writes to ZooKeeper again", async || cluster.dual_writes().await).await?;
+    cluster.wait_until_in_sync().await?;
+    cluster.client.write(1, "orders", 0, 1).await?;
+    let again = cluster.client.produce_again(1, "orders", 0, &copies).await.map_err(failed("nothing was recovered"))?;
+    run.check("the refusal was not a false alarm", again > 0, format_args!("{again} messages were only in the copies"));
+    cluster.check_works().await
+}
+
+/// Starts the controller with these flags, and returns its exit code; none if it goes on.
+async fn exit_codes_with(cluster: &mut Cluster<'_>, flags: &[&str]) -> Result<Vec<Option<u8>>, Failure> {
+    cluster.controllers.launch(flags)?;
+    eventually(REACTION_MAX, async || !cluster.controllers.exit_codes().is_empty() || cluster.dual_writes().await)
+        .await;
+    Ok(cluster.controllers.exit_codes())
+}
+
+/// The leader, as broker 1 shows it.
+async fn leader(cluster: &Cluster<'_>) -> Option<i32> {
+    cluster.client.partition(1, "orders", 0).await.ok()?.leader
+}
