@@ -739,6 +739,9 @@ impl Controller {
             .whys(settings)
             .next("restart the controllers one by one if you change their file, then run the same command again"));
         }
+        if !already {
+            self.check_nothing_lost().await?;
+        }
         let asked = self.handle.finalize(options).await;
         let asked = asked.map_err(|error| {
             let status = self.watch().borrow().clone();

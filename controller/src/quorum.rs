@@ -150,7 +150,7 @@ fn describe_seal(seal: QuorumSeal, is_taken_back: bool) -> Option<String> {
             "the hand-over was undone, and no controller is active yet: the log is opened again as soon as a majority of \
              the controllers runs"
         }
-        QuorumSeal::RolledBack => "rolled back: use a fresh --data-dir for a new migration",
+        QuorumSeal::RolledBack => "rolled back: the brokers have their own controller again",
         QuorumSeal::HandOverBegun => {
             "a hand-over to Apache Kafka's controllers was begun and is not done, so the cluster has no active \
              controller: run `hand-over` again to finish it, or call it off with `hand-over --undo`"

@@ -162,7 +162,8 @@ async fn check_brokers(ports: &RollbackPorts) -> Result<()> {
     Err(Error::not_applied(
         ErrorKind::Unsupported,
         format!(
-            "the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode; if \
+            "the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode, and \
+             wait until they run; if \
              their processes have certainly ended, add --despite-brokers"
         ),
     ))

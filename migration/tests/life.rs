@@ -657,7 +657,6 @@ async fn a_follower_does_not_keep_its_permission_to_overrule_for_days() {
     let mut cluster = Cluster::holding(&MetadataImage::empty());
     cluster.migrated().await;
     cluster.options.overrule_zk_governed = true;
-    cluster.log.elect(NodeId(CONTROLLER.0 + 1));
     let (handle, task) = cluster.start(Service::None);
     tokio::time::sleep(Duration::from_secs(2 * 3600)).await;
     let syncs = cluster.calls.count("full_sync");

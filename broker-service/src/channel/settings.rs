@@ -31,7 +31,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kafka_config::SecurityProtocol;
-use kafka_config::cluster_settings::{ClusterSettings, MismatchKind, REVEAL_HIDDEN, compare};
+use kafka_config::cluster_settings::{ClusterSettings, MismatchKind, compare, how_to_verify};
 
 use super::sasl::{OAUTHBEARER, SaslMechanism};
 use crate::kerberos::{GSSAPI, KerberosService};
@@ -273,7 +273,7 @@ pub(super) fn reasons_against(
     let hidden: Vec<_> =
         mismatches.iter().filter(|it| it.kind == MismatchKind::Unverified).map(|it| it.setting).collect();
     if !hidden.is_empty() {
-        reasons.push(format!("it hides its values of {}: {REVEAL_HIDDEN}", hidden.join(", ")));
+        reasons.push(format!("it hides its values of {}: {}", hidden.join(", "), how_to_verify(&hidden)));
     }
     let fixes: Vec<String> = mismatches.iter().flat_map(|mismatch| &mismatch.fixes).map(ToString::to_string).collect();
     if !fixes.is_empty() {

@@ -40,7 +40,7 @@ pub fn why_it_stopped(status: &Status) -> Option<Failure> {
                 .next(
                     "if no broker runs in KRaft mode, you can stay with ZooKeeper instead: stop all controllers, delete \
                      /migration, and `deleteall /controller` if it names one of them; a new migration needs new data \
-                     directories",
+                     directories. If partitions have had two leaders, save them first",
                 ),
         ),
         // A quorum of one has no other controller to wait for.

@@ -63,6 +63,15 @@ impl EndOffsets {
         }
     }
 
+    /// Those of `epochs` that are not known to have messages.
+    pub(super) fn still_empty(&self, image: &MetadataImage, mut epochs: Epochs) -> Epochs {
+        epochs.retain(|(topic, partition), _| {
+            let place = image.topics().id(topic).map(|topic_id| TopicPartition { topic_id, partition: *partition });
+            place.and_then(|place| self.0.get(&place)).is_none_or(|(_, end)| *end == 0)
+        });
+        epochs
+    }
+
     /// As JSON: for each partition the topic's id, the number, the epoch and the end offset.
     pub(super) fn to_json(&self) -> serde_json::Result<Vec<u8>> {
         let rows =
@@ -143,7 +152,10 @@ mod tests {
         let epochs = sole_replicas(&cluster).remove(&ONE).unwrap();
         assert!(epochs.keys().map(|(_, number)| number.0).eq([0, 1]));
         let mut before = EndOffsets::default();
+        before.record(&cluster, &epochs, &ends(&[(0, 0)]));
+        assert_eq!(before.still_empty(&cluster, epochs.clone()), epochs);
         before.record(&cluster, &epochs, &ends(&[(0, 200), (1, 7)]));
+        assert_eq!(before.still_empty(&cluster, epochs.clone()), Epochs::new());
         before.record(&cluster, &epochs, &ends(&[(0, 0)]));
         assert_eq!(EndOffsets::from_json(&before.to_json().unwrap()).as_ref(), Some(&before));
         assert_eq!(before.questions(&cluster), [(ONE, epochs)].into());

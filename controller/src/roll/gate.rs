@@ -62,6 +62,12 @@ impl Controller {
         Ok(report.answering(restarts.answering(&image).await).retaining(restarts.compare_end_offsets(&image).await))
     }
 
+    /// Checks that no restart has lost messages, whether or not an operator has waited for it.
+    pub(crate) async fn check_nothing_lost(&self) -> Result<(), Failure> {
+        let Some(restarts) = &self.restarts else { return Ok(()) };
+        RollReport::default().retaining(restarts.compare_end_offsets(&self.log.image()).await).check_nothing_lost()
+    }
+
     /// Looks at a broker that is about to be restarted, and remembers how its listeners answer, and its end offsets.
     ///
     /// # Errors

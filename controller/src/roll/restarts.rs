@@ -28,6 +28,11 @@ const TRIED_EVERY: Duration = Duration::from_secs(1);
 /// How often end offsets are noted, besides just before a restart.
 const NOTED_EVERY: Duration = Duration::from_secs(30);
 
+/// Partitions that seem to be empty are asked for after each pause, because an emptied directory would not show in them.
+/// The pause is at least `EMPTY_PAUSE`, and `EMPTY_PAUSE_TIMES` times as long as the last look.
+const EMPTY_PAUSE: Duration = Duration::from_secs(1);
+const EMPTY_PAUSE_TIMES: u32 = 20;
+
 /// The pause after a failure is longer, because repeated logins with wrong credentials may lock an account.
 const NOTED_AFTER_FAILURE: Duration = Duration::from_secs(300);
 
@@ -128,29 +133,43 @@ impl Restarts {
                 sleep(TRIED_EVERY).await;
             }
         };
-        let end_offsets = async {
-            let (mut measured, mut due) = (BTreeSet::new(), Instant::now());
-            loop {
-                let image = log.image();
-                let running: BTreeSet<_> =
-                    in_dual_write(&image).filter(|(_, it)| !it.fenced).map(|(id, _)| id).collect();
-                if Instant::now() >= due {
-                    measured.clear();
+        tokio::join!(downtimes, self.observe_end_offsets(log.as_ref()));
+    }
+
+    async fn observe_end_offsets(&self, log: &dyn MetadataLog) {
+        // By run of a broker: when all its partitions are due, and whether it has failed to answer.
+        let mut rounds: BTreeMap<(NodeId, IncarnationId), (Instant, bool)> = BTreeMap::new();
+        loop {
+            let (image, began) = (log.image(), Instant::now());
+            let running = in_dual_write(&image).filter(|(_, broker)| !broker.fenced);
+            let running: Vec<_> = running.map(|(id, broker)| (id, broker.incarnation_id)).collect();
+            rounds.retain(|run, _| running.contains(run));
+            let mut sole = if running.is_empty() { BTreeMap::new() } else { sole_replicas(&image) };
+            for run @ (id, _) in running {
+                let Some(mut epochs) = sole.remove(&id) else {
+                    self.end_offsets.update(id, |_| {}).await;
+                    continue;
+                };
+                let (due, has_failed) = rounds.entry(run).or_insert((began, false));
+                // For a broker in KRaft mode it is too late.
+                if back(&image, id).is_some() || *has_failed && began < *due {
+                    continue;
                 }
-                // A broker that has only just registered may be restarted before the next round.
-                let new = &running - &measured;
-                if !new.is_empty() {
-                    let failures = self.note_all_end_offsets(&image, &new).await;
-                    if measured.is_empty() {
-                        due = Instant::now() + if failures == 0 { NOTED_EVERY } else { NOTED_AFTER_FAILURE };
-                    }
-                    measured.extend(new);
+                if began >= *due {
+                    (*due, *has_failed) = (began + NOTED_EVERY, false);
+                } else if let Some(known) = self.end_offsets.all().await.get(&id) {
+                    epochs = known.still_empty(&image, epochs);
                 }
-                drop(image);
-                sleep(TRIED_EVERY).await;
+                if !epochs.is_empty()
+                    && let Err(reason) = self.note_end_offsets(&image, id, &epochs).await
+                {
+                    tracing::debug!(broker = %id, reason, "end offsets were not noted");
+                    (*due, *has_failed) = (began + NOTED_AFTER_FAILURE, true);
+                }
             }
-        };
-        tokio::join!(downtimes, end_offsets);
+            drop(image);
+            sleep((began.elapsed() * EMPTY_PAUSE_TIMES).clamp(EMPTY_PAUSE, NOTED_EVERY)).await;
+        }
     }
 
     /// Whether a broker's listener has refused every connection for some time.
@@ -172,25 +191,6 @@ impl Restarts {
             self.endpoint(image, id).ok_or_else(|| format!("it has no listener {}", self.inter_broker_listener))?;
         let late = |_| format!("it did not respond within {} s", ANSWERED_WITHIN.as_secs());
         timeout(ANSWERED_WITHIN, read_end_offsets(endpoint, &self.security, epochs)).await.map_err(late)?
-    }
-
-    /// Returns how many brokers could not be asked.
-    async fn note_all_end_offsets(&self, image: &MetadataImage, brokers: &BTreeSet<NodeId>) -> usize {
-        let (sole_replicas, mut failures) = (sole_replicas(image), 0);
-        for id in brokers.iter().copied() {
-            match sole_replicas.get(&id) {
-                None => self.end_offsets.update(id, |_| {}).await,
-                // It is too late for this one.
-                Some(_) if back(image, id).is_some() => {}
-                Some(epochs) => {
-                    if let Err(reason) = self.note_end_offsets(image, id, epochs).await {
-                        tracing::debug!(broker = %id, reason, "end offsets were not noted");
-                        failures += 1;
-                    }
-                }
-            }
-        }
-        failures
     }
 
     /// Returns for how many of the partitions the broker has no end offset.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kafka_config::cluster_settings::{ClusterSettings, Fix, Mismatch, MismatchKind, REVEAL_HIDDEN, compare};
+use kafka_config::cluster_settings::{ClusterSettings, Fix, Mismatch, MismatchKind, compare, how_to_verify};
 
 use crate::finding::{Code, Finding, Thing, named};
 
@@ -58,10 +58,10 @@ fn unloadable(mismatch: &Mismatch<Thing>) -> Vec<Finding> {
 fn unverified(mismatches: &[&Mismatch<Thing>]) -> Vec<Finding> {
     let names: Vec<&str> = mismatches.iter().map(|it| it.setting).collect();
     let cause = format!(
-        "brokers hide their values of {}, and are not taken over until these were compared with the controllers'",
+        "running brokers don't reveal {}, and nothing is taken over until a broker's file shows that the controllers agree",
         names.join(", ")
     );
-    for_each_broker(Code::SettingUnverified, mismatches, &cause, REVEAL_HIDDEN)
+    for_each_broker(Code::SettingUnverified, mismatches, &cause, &how_to_verify(&names))
 }
 
 fn for_each_broker(code: Code, mismatches: &[&Mismatch<Thing>], cause: &str, remedy: &str) -> Vec<Finding> {

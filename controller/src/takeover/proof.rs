@@ -90,5 +90,6 @@ mod tests {
         let brokers =
             [accepted(&[]), accepted(&["it keeps its replicas under other ids"]), not_asked(), Evidence::default()];
         assert_eq!(brokers.map(|evidence| has_compared_ids(&evidence)), [true, false, false, false]);
+        assert!(!has_compared_ids(&Evidence { failed_directory: Some(Default::default()), ..accepted(&[]) }));
     }
 }

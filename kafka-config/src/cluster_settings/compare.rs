@@ -22,9 +22,15 @@ use super::values::{
 use crate::kraft_mode::removed::advice;
 use crate::{Properties, is_secret};
 
-/// What to do about [`MismatchKind::Unverified`].
-pub const REVEAL_HIDDEN: &str = "give a copy of a broker's file to `preflight` and `migrate` with --broker-config. If a \
-    value is not in that file, compare it yourself, and add zk2kraft.accept.SETTING=true to the controllers' file";
+/// What to do about these settings, which are [`MismatchKind::Unverified`].
+pub fn how_to_verify(settings: &[&str]) -> String {
+    let lines: Vec<_> = settings.iter().map(|setting| format!("{ACCEPT_PREFIX}{setting}=true")).collect();
+    format!(
+        "copy the server.properties of any broker to each controller, and start `migrate` with --broker-config and that \
+         file. If a value is not in it, compare it yourself, and accept it in the controllers' file: {}",
+        lines.join(", ")
+    )
+}
 
 /// A setting on which the controllers would not act as the brokers do, or may not. It contains no secret.
 #[derive(Debug, Clone, PartialEq, Eq)]

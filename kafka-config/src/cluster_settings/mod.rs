@@ -16,6 +16,6 @@ mod role;
 mod tests;
 mod values;
 
-pub use self::compare::{Fix, Mismatch, MismatchKind, REVEAL_HIDDEN, compare};
+pub use self::compare::{Fix, Mismatch, MismatchKind, compare, how_to_verify};
 pub use self::role::{Role, SettingRole, is_compared, role_of, roles};
 pub use self::values::{ACCEPT_PREFIX, ClusterSettings, Origin};

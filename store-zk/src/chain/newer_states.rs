@@ -7,7 +7,7 @@
 //! | the same leader epoch, with another leader, or with another ISR in a later version | overwritten | taken over |
 //! | a lower leader epoch | overwritten | overwritten |
 //! | a topic or partition that the log lacks | deleted | taken over, unless it is marked for deletion |
-//! | a topic with another id | replaced | taken over, unless ZooKeeper went back in time |
+//! | a topic with another id | replaced | taken over, unless ZooKeeper went back in time, or only the log has created it again; disputed if both have created it |
 //!
 //! If our controllers were cut off from ZooKeeper, they may have gone on with a partition while the other controller,
 //! which did not know that, gave it to a replica that had dropped out. Each side may then have acknowledged messages that
@@ -66,8 +66,17 @@ pub(super) fn compare_topic(
     let Some(MetadataRecord::Topic(topic)) = records.first().map(|first| &first.record) else { return Ok(newer) };
     let (topic_id, overrules) = (topic.topic_id, matches!(scope, Scope::Overruling { .. }));
     if own_id != Some(topic_id) {
-        let is_taken = own_id.map_or(overrules, |_| matches!(scope, Scope::Overruling { is_restored: false, .. }));
-        if is_taken && !znodes.contains_key(&path::pending_deletion(name)) {
+        let base_id = match scope {
+            Scope::Overruling { base, .. } => base.and_then(|base| base.topics().id(name)),
+            Scope::HigherLeaderEpochs => None,
+        };
+        let replaces = matches!(scope, Scope::Overruling { is_restored: false, .. }) && base_id != Some(topic_id);
+        if own_id.map_or(overrules, |_| replaces) && !znodes.contains_key(&path::pending_deletion(name)) {
+            if own_id.is_some() && own_id != base_id {
+                newer
+                    .disputed
+                    .push(format!("every partition of {name} (both sides have created a topic of that name)"));
+            }
             let removal = own_id.map(|topic_id| RemoveTopicRecord { topic_id, ..Default::default() });
             records.splice(..0, removal.map(|removal| VersionedRecord::new(removal, 0)));
             newer.records = records;

@@ -72,7 +72,7 @@ fn refuse_disputed(partitions: &[String]) -> Error {
         "partitions may have had two leaders, and each may have acknowledged messages that the other lacks ({} in all, each \
          named in a warning): {some}. Going on can truncate one side. Stop their producers, save the messages of both \
          leaders as \"If /controller was deleted\" in docs/claim.md describes, then start with \
-         --overrule-zk-governed --despite-loss",
+         --overrule-zk-governed --despite-loss. That page also shows the way back to ZooKeeper",
         partitions.len()
     );
     Error::not_applied(ErrorKind::Invalid, message)

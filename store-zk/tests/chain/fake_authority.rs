@@ -7,7 +7,7 @@ use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, PartitionId};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{AfterClaim, Expected, LogExtent};
 use metadata_core::projection::Projection;
-use metadata_core::record::{PartitionChangeRecord, RegisterBrokerRecord, VersionedRecord};
+use metadata_core::record::{PartitionChangeRecord, RegisterBrokerRecord, RemoveTopicRecord, VersionedRecord};
 use metadata_core::store::{MetadataStore, StoreWriter};
 use store_zk::client::{ZkCode, ZkError, ZkOp};
 use store_zk::fake::{FakeZooKeeper, Fault};
@@ -229,6 +229,28 @@ async fn overruling_keeps_the_topics_and_partitions_that_were_created_meanwhile(
     let topics = image.topics();
     assert_eq!(["new", "leaving", "t"].map(|name| topics.id(name)), [Some(topic_id(2)), None, Some(topic_id(4))]);
     assert_eq!((topics.partitions(topic_id(1)).count(), orders(&image)), (2, (2, 1, 1, vec![1, 2, 3])));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_topic_that_the_log_has_created_unseen_is_not_replaced_by_zookeepers_of_the_same_name() {
+    let deleted = VersionedRecord::new(RemoveTopicRecord { topic_id: topic_id(1), ..Default::default() }, 0);
+    let of_broker = format!(r#"{{"version":3,"topic_id":"{}","partitions":{{"0":[3]}}}}"#, topic_id(3));
+    for (name, records, ops, is_refused) in [
+        ("new", topic(2, "new", 1), vec![create(&path::topic("new"), &of_broker)], true),
+        ("orders", [vec![deleted], topic(2, "orders", 1)].concat(), vec![], false),
+    ] {
+        let (zookeeper, store) = used().await;
+        let base = governed(&store).await.0;
+        let image = batch(&base, records).after;
+        delete_controller(&zookeeper);
+        elect_broker(&zookeeper);
+        zookeeper.foreign(ops).expect("the broker's changes");
+        let claimed = store.claim(&leader(2), &Expected::LogOverruling(extent(&image))).await.expect("the claim");
+        match store.writer(claimed).await.expect("a writer").overrule(&image, Some(&base)).await {
+            Ok(report) => assert!(!is_refused && report.ahead.is_empty(), "{name}: {report:?}"),
+            Err(error) => assert!(is_refused && error.to_string().contains("every partition of new"), "{error}"),
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -267,12 +267,19 @@ impl BrokersArgs {
     }
 
     fn broker_file(&self) -> Result<ClusterSettings, Failure> {
-        let file = self.broker_config.as_deref().map(BrokerConfig::read).transpose().map_err(|error| {
+        let Some(path) = &self.broker_config else { return Ok(ClusterSettings::default()) };
+        let file = BrokerConfig::read(path).map_err(|error| {
             Failure::failed("the broker's configuration can't be read")
                 .because(&error)
                 .next("check --broker-config; after the takeover you can leave it out")
         })?;
-        Ok(file.map(|file| ClusterSettings::of_file(file.all())).unwrap_or_default())
+        // The controllers' own file would always agree with itself.
+        if ["broker.id", "log.dirs", "log.dir"].iter().all(|key| file.get(key).is_none()) {
+            return Err(Failure::usage(format!("{} is not a broker's file", path.display()))
+                .why("it has neither broker.id nor log.dirs")
+                .next("give --broker-config a copy of the server.properties of any broker"));
+        }
+        Ok(ClusterSettings::of_file(file.all()))
     }
 
     /// Refuses to be the open door of a cluster whose brokers authenticate to each other, unless the file asks for it.
@@ -499,6 +506,16 @@ mod tests {
         /// One of the verb's own, which excludes these.
         #[arg(long)]
         unserved_brokers: bool,
+    }
+
+    #[test]
+    fn the_controllers_own_file_does_not_pass_for_a_brokers() {
+        for (text, is_taken) in [("super.users=User:admin", false), ("super.users=User:admin\nlog.dirs=/d", true)] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, text).unwrap();
+            let args = BrokersArgs { broker_config: Some(file.path().to_owned()), ..BrokersArgs::default() };
+            assert_eq!(args.broker_file().is_ok_and(|it| it.has_hidden()), is_taken, "{text}");
+        }
     }
 
     fn parse(line: &str) -> Result<BrokersArgs, clap::Error> {

@@ -385,9 +385,9 @@ fn reasons_of(failure: &Failure) -> Vec<String> {
 }
 
 fn too_few_replicas(what: &str, reasons: impl IntoIterator<Item = String>) -> Failure {
-    Failure::blocked(what)
-        .whys(reasons)
-        .next("give the partitions another replica with kafka-reassign-partitions, or go on with --despite-partitions")
+    Failure::blocked(what).whys(reasons).next(
+        "add a replica with kafka-reassign-partitions, lower min.insync.replicas, or go on with --despite-partitions",
+    )
 }
 
 fn interrupted(roll: &RollReport) -> Failure {

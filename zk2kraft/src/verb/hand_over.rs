@@ -159,7 +159,7 @@ fn conclude(report: &HandOverReport) -> Outcome {
     } else {
         outcome = outcome
             .say(format!("handed over to Kafka {release}: the log ends at offset {end_offset}"))
-            .say(format!("controllers {} have the whole log", ids(&report.complete)));
+            .say(format!("controllers with the whole log: {}", ids(&report.complete)));
     }
     for note in &report.notes {
         outcome = outcome.say(format!("note: {note}"));

@@ -138,7 +138,7 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<Choice, Failur
     match meant.find(|id| roll.ready.contains(id)) {
         Some(id) => Ok(Choice::Restart(NodeId(*id))),
         None => Err(blocked().whys(roll.unavailable.iter().map(|it| it.reason()).collect::<Vec<_>>()).next(
-            "give the partitions another replica with kafka-reassign-partitions, or go on with --despite-partitions",
+            "add a replica with kafka-reassign-partitions, lower min.insync.replicas, or go on with --despite-partitions",
         )),
     }
 }

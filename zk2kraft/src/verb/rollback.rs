@@ -22,7 +22,7 @@ use crate::fleet::{Asked, ControllersArgs, Place};
 const ELECTION_SECONDS: u64 = 30;
 
 /// How to migrate again after a rollback.
-const OURS_ANEW: &str = "for a new migration use a fresh --data-dir";
+const OURS_ANEW: &str = "for a new migration use a fresh --data-dir; with --one-restart the same one will do";
 const KAFKAS_ANEW: &str = "never start those controllers again, because they would migrate again from their old log: delete their metadata \
                            directories, and format them again for a new migration; on brokers before Kafka 3.7.1 delete __cluster_metadata-0, too, while they are stopped";
 

@@ -1,27 +1,35 @@
 //! During the roll a broker comes back with an empty, formatted log directory, for example because its volume was not
-//! mounted. The controller is restarted meanwhile.
+//! mounted. Meanwhile all controllers are restarted, except for the one that has permitted the restart.
 //!
 //! Replicas that others have too catch up. A partition with a single replica is in sync at once, and empty, so only its
 //! end offset from before the restart shows the loss.
 
 use std::fs;
+use std::time::Duration;
 
 use controller::failure::Failure;
+use tokio::time::sleep;
 
 use super::harness::{Cluster, Roll, Run, Setup};
 use crate::kafka::Properties;
 
+/// Far less than the time between two rounds in which controllers ask for all end offsets.
+const NOTED_WITHIN: Duration = Duration::from_secs(5);
+
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
-    cluster.fill_topic("single", &[&[0]], 200).await?;
+    let mut cluster = Cluster::start(run, Setup::brokers(2).controllers(3)).await?;
     cluster.fill_topic("shared", &[&[0, 1]], 200).await?;
     cluster.take_over().await?;
+    cluster.fill_topic("single", &[&[0]], 200).await?;
+    sleep(NOTED_WITHIN).await;
 
     let mut roll = Roll::start(&cluster, &["--brokers", "0", "--despite-partitions"])?;
     roll.next_request().await?.ok_or_else(|| Failure::failed("`roll` has restarted no broker"))?;
     run.step("`roll` restarts broker 0, which finds an empty directory");
     cluster.brokers[0].stop().await?;
-    cluster.start_controllers().await?;
+    let leader = cluster.leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+    cluster.controllers.launch(&[])?;
+    cluster.controllers.signal(leader, "KILL")?;
     let (log_dir, volume) = (cluster.brokers[0].log_dirs[0].clone(), run.folder.join("unmounted-volume"));
     let cluster_id = cluster.zookeeper.get("/cluster/id").await?.unwrap_or_default();
     let formatted = Properties::new()
@@ -41,6 +49,9 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     }
     let next = cluster.next(1, &["--despite-partitions"]).await?;
     run.check("`next` allows no other restart", next.was_refused(), &next);
+
+    let finalize = cluster.operator.run(&["finalize", "--dry-run"]).await?;
+    run.check("`finalize` names the loss too", finalize.was_refused() && finalize.text.contains("single-0"), &finalize);
 
     run.step("the volume is mounted, and broker 0 is restarted");
     cluster.brokers[0].stop().await?;
