@@ -46,11 +46,11 @@ pub(super) async fn run(lab: &Lab, findings: &mut Findings) -> Result<(), Failur
     lab.note("telling our controller to take over");
     let (listener, among_brokers) = (port()?, port()?);
     let mut ours = Ours::without_settings(&cluster, "ours-other-id", CONTROLLER, listener, among_brokers)?;
-    ours.keeps_waiting_for(&["other ids than their znodes have", TOPIC, &made_up]).await?;
+    ours.keeps_waiting_for(&["other topic ids than their znodes have", TOPIC, &made_up]).await?;
     let going = ours.go()?;
     let is_controller = |znode: &Value| znode["brokerid"] == json!(CONTROLLER);
     ours.tries_again().await?;
-    ours.keeps_waiting_for(&["other ids than their znodes have"]).await?;
+    ours.keeps_waiting_for(&["other topic ids than their znodes have"]).await?;
     if is_controller(&read(&*session, "/controller").await?) {
         findings.broken("ZooKeeper was claimed although a broker has a topic with another id");
     }
