@@ -163,8 +163,7 @@ async fn check_brokers(ports: &RollbackPorts) -> Result<()> {
         ErrorKind::Unsupported,
         format!(
             "the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode, and \
-             wait until they run; if \
-             their processes have certainly ended, add --despite-brokers"
+             wait until they run; if their processes have certainly ended, add --despite-brokers"
         ),
     ))
 }

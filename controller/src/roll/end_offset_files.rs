@@ -47,11 +47,27 @@ impl EndOffsetFiles {
             return;
         }
         all.insert(id, changed.clone());
-        let path = self.folder.join(format!("{PREFIX}{id}{SUFFIX}"));
+        let path = self.path(id);
         let saved = spawn_blocking(move || kafka_config::private_file::write_private(&path, changed.to_json()?)).await;
         if let Err(error) = saved.unwrap_or_else(|error| Err(io::Error::other(error))) {
             tracing::warn!(broker = %id, %error, "end offsets were not saved");
         }
+    }
+
+    /// Removes a broker's entry if it is empty, because the broker has partitions of its own now and can't be asked.
+    pub(super) async fn forget_if_empty(&self, id: NodeId) {
+        let mut all = self.all().await;
+        if all.get(&id) == Some(&EndOffsets::default()) {
+            all.remove(&id);
+            let path = self.path(id);
+            if let Ok(Err(error)) = spawn_blocking(move || fs::remove_file(path)).await {
+                tracing::warn!(broker = %id, %error, "outdated end offsets were not removed");
+            }
+        }
+    }
+
+    fn path(&self, id: NodeId) -> PathBuf {
+        self.folder.join(format!("{PREFIX}{id}{SUFFIX}"))
     }
 }
 
@@ -79,6 +95,10 @@ mod on_files {
         let files = EndOffsetFiles::new(folder.path().to_owned());
         files.update(NodeId(1), |it| it.record(&cluster, epochs, &ends)).await;
         files.update(NodeId(2), |_| {}).await;
+        files.update(NodeId(4), |_| {}).await;
+        for id in [1, 4] {
+            files.forget_if_empty(NodeId(id)).await;
+        }
         fs::write(folder.path().join("end-offsets-of-broker-3.json"), "[[").unwrap();
         let restarted = EndOffsetFiles::new(folder.path().to_owned());
         let found = restarted.all().await;

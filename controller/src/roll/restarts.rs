@@ -195,11 +195,12 @@ impl Restarts {
 
     /// Returns for how many of the partitions the broker has no end offset.
     async fn note_end_offsets(&self, image: &MetadataImage, id: NodeId, epochs: &Epochs) -> Result<usize, String> {
-        let ends = self.read_ends(image, id, epochs).await?;
-        if !ends.is_empty() {
-            self.end_offsets.update(id, |known| known.record(image, epochs, &ends)).await;
+        let ends = self.read_ends(image, id, epochs).await;
+        match ends.as_ref().ok().filter(|ends| !ends.is_empty()) {
+            Some(ends) => self.end_offsets.update(id, |known| known.record(image, epochs, ends)).await,
+            None => self.end_offsets.forget_if_empty(id).await,
         }
-        Ok(epochs.len().saturating_sub(ends.len()))
+        Ok(epochs.len().saturating_sub(ends?.len()))
     }
 
     /// Compares the end offsets of restarted brokers with those from before, of each until it has shown that it has

@@ -7,7 +7,7 @@
 //! | the same leader epoch, with another leader, or with another ISR in a later version | overwritten | taken over |
 //! | a lower leader epoch | overwritten | overwritten |
 //! | a topic or partition that the log lacks | deleted | taken over, unless it is marked for deletion |
-//! | a topic with another id | replaced | taken over, unless ZooKeeper went back in time, or only the log has created it again; disputed if both have created it |
+//! | a topic with another id | replaced | taken over, unless it is the older one; disputed if both sides have created it |
 //!
 //! If our controllers were cut off from ZooKeeper, they may have gone on with a partition while the other controller,
 //! which did not know that, gave it to a replica that had dropped out. Each side may then have acknowledged messages that
