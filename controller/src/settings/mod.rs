@@ -139,7 +139,7 @@ fn running_brokers(image: &MetadataImage) -> impl Iterator<Item = (NodeId, &Arc<
     image.cluster().brokers().filter(move |(_, broker)| is_copied && !broker.fenced && !broker.in_controlled_shutdown)
 }
 
-/// A finding for each broker if there are some, and none of them runs: a comparison with nobody proves nothing.
+/// A finding for each registered broker if none of them runs, because then no settings were compared.
 fn none_to_compare_with(image: &MetadataImage) -> Vec<Finding> {
     let is_any_running = running_brokers(image).next().is_some();
     let down = image.cluster().brokers().filter(|_| !is_any_running);
