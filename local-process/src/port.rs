@@ -1,15 +1,52 @@
 //! Ports for servers that are restarted.
 
+use std::collections::VecDeque;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::ops::Range;
+use std::sync::{Mutex, PoisonError};
 
 /// The first port to try. Linux takes ports for outgoing connections from 32768 on.
 const PORT_MIN: u16 = 12_000;
 const PORT_COUNT: u16 = 20_000;
 
-/// How many ports are tried.
-const PORT_PROBES_MAX: usize = 1_000;
+/// Ports are reserved in blocks of this many. A process listens at the first port of a block, so that no other takes the
+/// port of a server that is down at the moment.
+const BLOCK_SIZE: u16 = 50;
+const BLOCK_COUNT: u16 = PORT_COUNT / BLOCK_SIZE;
+
+/// How many blocks a process keeps. Its servers from before that have long ended.
+const BLOCKS_KEPT: usize = 40;
+
+/// The blocks of this process.
+struct Reservation {
+    /// The listeners at their first ports, oldest first.
+    locks: VecDeque<TcpListener>,
+    /// The ports of the newest block that were not handed out yet.
+    unused: Range<u16>,
+}
+
+impl Reservation {
+    /// Reserves the next block that no process has. Each process starts at another one.
+    fn reserve_block(&mut self) -> Option<()> {
+        let last = match self.unused.end {
+            0 => u16::try_from(std::process::id() % u32::from(BLOCK_COUNT)).ok()?,
+            end => (end - 1 - PORT_MIN) / BLOCK_SIZE,
+        };
+        let mut firsts = (1..=BLOCK_COUNT).map(|step| PORT_MIN + (last + step) % BLOCK_COUNT * BLOCK_SIZE);
+        let (first, lock) = firsts.find_map(listen)?;
+        self.locks.push_back(lock);
+        if self.locks.len() > BLOCKS_KEPT {
+            self.locks.pop_front();
+        }
+        self.unused = first + 1..first + BLOCK_SIZE;
+        Some(())
+    }
+}
+
+fn listen(port: u16) -> Option<(u16, TcpListener)> {
+    Some((port, TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?))
+}
 
 /// A loopback port that is free now, below the range that is used for outgoing connections, because a server that was
 /// killed must find its port free when it restarts.
@@ -25,14 +62,27 @@ pub fn free_port() -> io::Result<u16> {
 /// # Errors
 /// As [`free_port`].
 pub fn take_port() -> io::Result<(u16, TcpListener)> {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    for _ in 0..PORT_PROBES_MAX {
-        // Each process starts at a different port, and takes the same port again only much later.
-        let offset = std::process::id().wrapping_mul(61).wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
-        let port = PORT_MIN + u16::try_from(offset % u32::from(PORT_COUNT)).unwrap_or_default();
-        if let Ok(listener) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-            return Ok((port, listener));
+    static RESERVATION: Mutex<Reservation> = Mutex::new(Reservation { locks: VecDeque::new(), unused: 0..0 });
+    let mut reservation = RESERVATION.lock().unwrap_or_else(PoisonError::into_inner);
+    for _ in 0..BLOCK_COUNT {
+        if let Some(taken) = reservation.unused.find_map(listen) {
+            return Ok(taken);
+        }
+        if reservation.reserve_block().is_none() {
+            break;
         }
     }
     Err(io::Error::new(io::ErrorKind::AddrInUse, "too many ports are in use"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_reservations_that_start_at_the_same_block_share_no_port() {
+        let mut both = [(); 2].map(|()| Reservation { locks: VecDeque::new(), unused: 0..0 });
+        both.iter_mut().for_each(|reservation| reservation.reserve_block().unwrap());
+        assert_ne!(both[0].unused, both[1].unused);
+    }
 }
