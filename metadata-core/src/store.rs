@@ -380,7 +380,8 @@ pub trait SharedSettings: Send {
     /// topics that others have created. Only entities with a notification since the last call are checked, or all of
     /// them if `everything` is set; the first call of a writer checks all. If more of the settings are gone than the
     /// store's safety limit allows, the records leave them in the log, because the store was more likely emptied than
-    /// changed. Nothing is written.
+    /// changed. Nothing is written, except to put back the first configs of a topic that a broker has emptied in an
+    /// attempt to create the same topic.
     ///
     /// # Errors
     /// `Conflict`: the store is at another position, or a predecessor's batch is half written. Otherwise as for

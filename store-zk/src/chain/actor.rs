@@ -239,6 +239,7 @@ impl Actor {
         }
         if let Some(mut done) = self.queue.pop_front() {
             done.answer(Ok(done.batch.end()));
+            self.look_after_new_topics(&done.batch);
             self.cursor.batch = self.cursor.batch.saturating_sub(1);
         }
     }
@@ -389,6 +390,12 @@ impl Actor {
         if self.left_out.is_empty() { SyncState::Done } else { SyncState::Running }
     }
 
+    /// The marker's sync state while a full sync is owed. A successor must know if that sync overrules another
+    /// controller.
+    pub(super) fn owed_sync_state(&self) -> SyncState {
+        if self.options.overrules { SyncState::Overruling } else { SyncState::Running }
+    }
+
     /// Builds one of our markers.
     pub(super) fn marker(
         &self,
@@ -406,7 +413,7 @@ impl Actor {
                 quorum: self.claimant.quorum.clone(),
                 epoch_zk_version: self.zk.epoch_zk_version,
                 epoch_began: self.chain().and_then(|chain| chain.epoch_began),
-                sync: if self.options.overrules { SyncState::Overruling } else { sync },
+                sync,
                 batch_end: batch_end.map(|end| end.end_offset),
                 next_op,
                 notify,

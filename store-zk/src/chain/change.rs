@@ -24,6 +24,7 @@ use super::batch::OPS_PER_MULTI_MAX;
 use super::difference::is_setting;
 use super::edit::{Edit, Rewrite};
 use super::held_back::{self, Znodes};
+use super::overwritten::find_overwritten;
 use super::shared::{SharedSettings, expected};
 use super::window::Failure;
 use crate::client::{CreateMode, ZkOp};
@@ -44,7 +45,7 @@ const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(5);
 enum Round {
     /// ZooKeeper has the change.
     Made,
-    /// The change was sent, and must be checked.
+    /// Something was sent, so the znodes must be read again.
     Sent,
     /// Nothing was sent, because the log lacks these records.
     Lacking(Vec<VersionedRecord>),
@@ -135,7 +136,13 @@ impl Actor {
         if !*sent && !self.is_restored() {
             let lacking = self.lacking_there(before, edits, &found);
             if !lacking.is_empty() {
-                return Ok(Round::Lacking(lacking));
+                let entities: Vec<Entity> = edits.keys().filter_map(|path| Entity::at(path)).collect();
+                let overwritten = find_overwritten(&self.reader(), before, &entities).await?;
+                if overwritten.is_empty() {
+                    return Ok(Round::Lacking(lacking));
+                }
+                self.restore_first_configs(before, overwritten).await?;
+                return Ok(Round::Sent);
             }
         }
         let groups = self.rewrites(edits, &found, *sent)?;
@@ -245,15 +252,20 @@ impl Actor {
                 }
                 (Rewrite::Delete, there) => ZkOp::delete(path.as_str(), there.map(|there| there.version)),
             });
-            ops.extend(notification(path).map(|notification| ZkOp::Create {
-                path: notification.prefix.to_owned(),
-                data: notification.data,
-                acl: acl(notification.prefix),
-                mode: CreateMode::PersistentSequential,
-            }));
+            ops.extend(self.announcement(path));
             groups.push(ops);
         }
         Ok(groups)
+    }
+
+    /// The operation that notifies brokers of a change of the znode at `path`.
+    pub(super) fn announcement(&self, path: &str) -> Option<ZkOp> {
+        notification(path).map(|notification| ZkOp::Create {
+            path: notification.prefix.to_owned(),
+            data: notification.data,
+            acl: super::acl_of(notification.prefix, self.options.secure),
+            mode: CreateMode::PersistentSequential,
+        })
     }
 
     /// Packs as many groups into each multi as fit.

@@ -2,7 +2,6 @@
 //! deposed checks only the version of the znode (Kafka: `ZkProducerIdManager`). So our block only replaces the block
 //! that we know. If there is another one, the log has to learn of it first.
 
-use fencing::SyncState;
 use metadata_core::error::{Error, ErrorKind};
 
 use super::actor::{Actor, Tag};
@@ -64,7 +63,7 @@ impl Actor {
     pub(super) async fn others_hand_out_producer_ids(&mut self) {
         self.saw_foreign_write();
         let position = self.window.confirmed().marker.position;
-        let marker = self.marker(SyncState::Running, position, None, 0, false);
+        let marker = self.marker(self.owed_sync_state(), position, None, 0, false);
         self.window.issue(marker, Vec::new(), Tag { indices: Vec::new(), last: false });
         // It doesn't matter whether this arrives: a successor that resumes without a sync ends up here again.
         drop(self.window.drain().await);

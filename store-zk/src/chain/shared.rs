@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::image::MetadataImage;
@@ -16,10 +17,12 @@ use metadata_core::leadership::AfterClaim;
 use metadata_core::record::VersionedRecord;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
 
 use super::actor::Actor;
 use super::difference::is_setting;
 use super::held_back::{self, Change, HeldBack, Znodes};
+use super::overwritten::{Overwritten, find_overwritten};
 use super::sync::{DELETIONS_ALWAYS_ALLOWED, ENTITIES_PER_CHUNK, actual, entities};
 use crate::client::{Stat, WatchEvent, ZkSession, watch_children};
 use crate::compare::says_nothing;
@@ -52,6 +55,10 @@ pub(super) struct SharedSettings {
     held_back: BTreeMap<Entity, BTreeMap<String, HeldBack>>,
     /// Entities whose settings the log has kept although ZooKeeper no longer has any.
     missing: BTreeSet<Entity>,
+    /// Entities that are to be looked at although nothing was announced of them, by the time when that is due.
+    due: BTreeMap<Instant, Vec<Entity>>,
+    /// Tasks that signal those times.
+    timers: JoinSet<()>,
 }
 
 /// How many children were ever created below a znode, which is the number that ZooKeeper gives to the next one. The
@@ -63,7 +70,15 @@ fn ever_made(parent: Option<Stat>) -> i32 {
 impl SharedSettings {
     pub(super) fn watch(session: &Arc<dyn ZkSession>, noticed: Arc<Notify>) -> Self {
         let (watching, seen) = (JoinSet::new(), HashMap::new());
-        let mut this = Self { noticed, watching, seen, held_back: BTreeMap::new(), missing: BTreeSet::new() };
+        let mut this = Self {
+            noticed,
+            watching,
+            seen,
+            held_back: BTreeMap::new(),
+            missing: BTreeSet::new(),
+            due: BTreeMap::new(),
+            timers: JoinSet::new(),
+        };
         this.watch_anew(session);
         this
     }
@@ -73,6 +88,25 @@ impl SharedSettings {
         for root in ANNOUNCEMENTS.into_iter().map(|(root, _)| root).chain([path::TOPICS]) {
             self.watching.spawn(follow(Arc::clone(session), root, Arc::clone(&self.noticed)));
         }
+    }
+
+    /// Arranges a look at these entities after `delay`.
+    pub(super) fn look_again(&mut self, entities: Vec<Entity>, delay: Duration) {
+        if entities.is_empty() {
+            return;
+        }
+        let (at, noticed) = (Instant::now() + delay, Arc::clone(&self.noticed));
+        self.due.entry(at).or_default().extend(entities);
+        while self.timers.try_join_next().is_some() {}
+        self.timers.spawn(async move {
+            sleep_until(at).await;
+            noticed.notify_one();
+        });
+    }
+
+    fn take_due(&mut self) -> Vec<Entity> {
+        let now = Instant::now();
+        self.due.extract_if(..=now, |_, _| true).flat_map(|(_, entities)| entities).collect()
     }
 
     pub(super) fn is_missing(&self, entity: &Entity) -> bool {
@@ -123,13 +157,18 @@ impl SharedSettings {
     }
 }
 
-/// The subjects of all notifications that still exist: those of the last quarter of an hour.
-async fn recently_announced(reader: &BulkReader) -> Result<BTreeSet<Entity>> {
-    let mut announced = BTreeSet::new();
+/// The subjects of all notifications that still exist, which are those of the last quarter of an hour, each with the
+/// zxid of its newest one.
+pub(super) async fn recent_announcements(reader: &BulkReader) -> Result<BTreeMap<Entity, i64>> {
+    let mut announced = BTreeMap::new();
     for (root, _) in ANNOUNCEMENTS {
+        // The names are sorted, so newer notifications replace older ones.
         let names = reader.children(root).await?;
-        let found = reader.nodes(names.iter().map(|name| format!("{root}/{name}")).collect()).await?;
-        announced.extend(found.iter().flatten().filter_map(|znode| entity_of(root, znode)));
+        let found = reader.nodes_with_stats(names.iter().map(|name| format!("{root}/{name}")).collect()).await?;
+        announced.extend(found.into_iter().flatten().filter_map(|node| {
+            let zxid = node.stat.czxid;
+            Some((entity_of(root, &node.into())?, zxid))
+        }));
     }
     Ok(announced)
 }
@@ -190,10 +229,14 @@ impl Actor {
                 shared.seen.clear();
             }
             let looked = self.look(&mut shared, image).await;
-            if looked.is_err() {
+            self.shared = Some(shared);
+            let looked = match looked {
+                Ok((records, overwritten)) => self.restore_first_configs(image, overwritten).await.map(|()| records),
+                Err(error) => Err(error),
+            };
+            if let (Err(_), Some(shared)) = (&looked, &mut self.shared) {
                 shared.seen.clear();
             }
-            self.shared = Some(shared);
             self.tell_held_back();
             match looked.map_err(|error| (self.lost(&error), error)) {
                 Ok(records) => return Ok(records),
@@ -217,15 +260,24 @@ impl Actor {
         Ok(())
     }
 
-    async fn look(&mut self, shared: &mut SharedSettings, image: &MetadataImage) -> Result<Vec<VersionedRecord>> {
+    /// The records that the log lacks, and the topics whose emptied configs it must not take over.
+    async fn look(
+        &mut self,
+        shared: &mut SharedSettings,
+        image: &MetadataImage,
+    ) -> Result<(Vec<VersionedRecord>, Overwritten)> {
+        let due = shared.take_due();
         let (reader, context, import) = (self.reader(), self.context(true), self.import_context(image));
         let session = Arc::clone(self.window.session());
         let projector = Projector::new(image, &context);
         if self.is_restored() {
             // Even a change that a broker has just made is on top of the old content of its znode.
-            return self.made_by_brokers(shared, &session, &reader, image).await;
+            return Ok((self.made_by_brokers(shared, &session, &reader, image).await?, Overwritten::new()));
         }
-        let announced = shared.announced(&session, &reader).await?;
+        let mut announced = shared.announced(&session, &reader).await?;
+        if let Some(announced) = &mut announced {
+            announced.extend(due);
+        }
         let everything = announced.is_none();
         let mut records = self.made_by_brokers(shared, &session, &reader, image).await?;
         let mut looked_at: Vec<Entity> = announced.into_iter().flatten().collect();
@@ -266,12 +318,15 @@ impl Actor {
                 records.extend(changes);
             }
         }
+        let emptied: Vec<Entity> = gone.iter().map(|(entity, ..)| entity.clone()).collect();
+        let overwritten = find_overwritten(&reader, image, &emptied).await?;
+        gone.retain(|(entity, ..)| !matches!(entity, Entity::Topic(name) if overwritten.contains_key(name)));
         if everything {
             if self.emptied(settled, gone.len()).is_some() {
                 // What a broker has removed it has also announced.
-                let named = recently_announced(&reader).await?;
+                let named = recent_announcements(&reader).await?;
                 let is_announced =
-                    |(entity, _, as_brokers_do): &(Entity, _, bool)| *as_brokers_do && named.contains(entity);
+                    |(entity, _, as_brokers_do): &(Entity, _, bool)| *as_brokers_do && named.contains_key(entity);
                 (gone, missing) = gone.into_iter().partition(is_announced);
             }
             let emptied = self.emptied(settled, missing.len());
@@ -285,7 +340,7 @@ impl Actor {
             tracing::info!(%entity, "a broker has removed its settings: removing them from the log");
             records.extend(changes);
         }
-        Ok(records)
+        Ok((records, overwritten))
     }
 
     /// What is held back if too many of the entities with settings in the log have none in ZooKeeper. It is more likely

@@ -175,7 +175,7 @@ impl Actor {
         let position = self.window.confirmed().marker.position;
         let was_copied = self.chain().is_some_and(|chain| chain.sync == SyncState::Copied)
             && (!self.is_to_be_copied || self.options.loaded.load(Ordering::Relaxed));
-        let sync_state = if was_copied { SyncState::Copied } else { SyncState::Running };
+        let sync_state = if was_copied { SyncState::Copied } else { self.owed_sync_state() };
         let running = self.marker(sync_state, position, None, 0, context.notify);
         self.write_multi(running.clone(), Vec::new(), sync).await?;
         let mut pending = Pending::default();
@@ -259,7 +259,7 @@ impl Actor {
         if ahead.is_empty() {
             let mut done = self.marker(self.sync_state(), image.position(), None, 0, false);
             if let Some(chain) = done.chain.as_mut() {
-                (chain.sync, chain.restored) = (self.sync_state(), chain.restored && !repairs);
+                chain.restored &= !repairs;
             }
             // From here on the log hands out producer ids, so none may have been handed out since the comparison.
             let unchanged = self.producer_ids.map(|version| ZkOp::check(path::PRODUCER_IDS, version));

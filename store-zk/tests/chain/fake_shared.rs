@@ -13,7 +13,7 @@ use metadata_core::projection::Projection;
 use metadata_core::record::{FeatureLevelRecord, MetadataRecord, RemoveTopicRecord, VersionedRecord};
 use metadata_core::store::{MetadataStore, StoreWriter};
 use store_zk::client::{CreateMode, ZkAcl, ZkOp};
-use store_zk::fake::FakeZooKeeper;
+use store_zk::fake::{FakeZooKeeper, Fault};
 use store_zk::{ZkStore, ZkStoreOptions};
 
 use crate::fake_ahead::{copied, create, used};
@@ -32,6 +32,8 @@ struct Governed {
 impl Governed {
     async fn new() -> Self {
         let (zookeeper, _) = used().await;
+        // Its topics are an hour old.
+        zookeeper.set_time_ms(3_600_000);
         let options = ZkStoreOptions { brokers_write: true, ..options() };
         let store = ZkStore::new(Arc::new(zookeeper.connector()), options);
         let (image, mut writer) = copied(&store).await;
@@ -198,6 +200,68 @@ async fn what_nobody_was_told_of_is_found_by_whoever_looks_at_everything_and_by_
         assert_eq!(lacking.len(), records, "{what}");
         governed.write(lacking).await;
         governed.assert_in_step(what).await;
+    }
+}
+
+/// Creates the topic `new` with a config, which a broker then empties without a notification.
+async fn overwritten() -> Governed {
+    let mut governed = Governed::new().await;
+    governed.write([topic(7, "new", 1), vec![config(2, "new", "retention.ms", Some("-1"))]].concat()).await;
+    assert_eq!(governed.lacking(false).await, []);
+    while governed.is_noticed().await {}
+    governed.zookeeper.foreign(vec![set("/config/topics/new", &configs(&[]))]).expect("the broker's write");
+    governed
+}
+
+#[tokio::test(start_paused = true)]
+async fn first_configs_that_a_broker_has_overwritten_are_put_back_by_whatever_looks_first() {
+    for looker in ["the timer", "the next leader", "a comparison", "a client's change"] {
+        let mut governed = overwritten().await;
+        let notifications = |it: &Governed| it.zookeeper.node("/config/changes").expect("it exists").stat.num_children;
+        let before = notifications(&governed);
+        match looker {
+            "a client's change" => {
+                assert_eq!(governed.change(vec![config(2, "new", "segment.ms", Some("5"))]).await, 0);
+            }
+            "a comparison" => assert_eq!(governed.lacking(true).await, []),
+            _ => {
+                if looker == "the next leader" {
+                    governed.led_by(2).await;
+                }
+                assert!(governed.is_noticed().await, "{looker}");
+                assert_eq!(governed.lacking(false).await, [], "{looker}");
+            }
+        }
+        assert!(data(&governed, "/config/topics/new").contains(r#""retention.ms":"-1""#), "{looker}");
+        assert!(notifications(&governed) > before, "{looker}: brokers may have read the empty config");
+        governed.assert_in_step(looker).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_may_remove_the_configs_of_a_new_topic_even_if_its_broker_is_slow_to_announce_that() {
+    let mut governed = overwritten().await;
+    let zookeeper = governed.zookeeper.clone();
+    let announces = async {
+        tokio::time::sleep(Duration::from_millis(900)).await;
+        zookeeper.foreign(vec![config_told("topics/new")]).expect("the notification");
+    };
+    assert_eq!(tokio::join!(governed.lacking(true), announces).0, []);
+    assert_eq!(governed.lacking(false).await, [config(2, "new", "retention.ms", None)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn first_configs_come_back_whichever_write_of_the_repair_is_lost() {
+    for (multi, fault) in (0..3).flat_map(|multi| [(multi, Fault::DropRequest), (multi, Fault::LoseReply)]) {
+        let mut governed = overwritten().await;
+        governed.zookeeper.fail_multi(multi, fault);
+        // Ten seconds at most, which is before the last look at a new topic.
+        for _ in 0..10 {
+            if governed.is_noticed().await {
+                assert_eq!(governed.lacking(false).await, [], "{multi} {fault:?}");
+            }
+        }
+        governed.assert_in_step(&format!("{multi} {fault:?}")).await;
     }
 }
 
