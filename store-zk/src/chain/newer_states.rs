@@ -8,6 +8,7 @@
 //! | a lower leader epoch | overwritten | overwritten |
 //! | a topic or partition that the log lacks | deleted | taken over, unless it is marked for deletion |
 //! | a topic with another id | replaced | taken over, unless it is the older one; disputed if both sides have created it |
+//! | the same after a restore from a backup | replaced | replaced; disputed unless it is known to be the older one |
 //!
 //! If our controllers were cut off from ZooKeeper, they may have gone on with a partition while the other controller,
 //! which did not know that, gave it to a replica that had dropped out. Each side may then have acknowledged messages that
@@ -70,13 +71,15 @@ pub(super) fn compare_topic(
             Scope::Overruling { base, .. } => base.and_then(|base| base.topics().id(name)),
             Scope::HigherLeaderEpochs => None,
         };
-        let replaces = matches!(scope, Scope::Overruling { is_restored: false, .. }) && base_id != Some(topic_id);
-        if own_id.map_or(overrules, |_| replaces) && !znodes.contains_key(&path::pending_deletion(name)) {
-            if own_id.is_some() && own_id != base_id {
-                newer
-                    .disputed
-                    .push(format!("every partition of {name} (both sides have created a topic of that name)"));
-            }
+        // Unless it is the topic that both sides had, or it is being deleted, brokers may have messages for it.
+        let is_new = overrules && !znodes.contains_key(&path::pending_deletion(name));
+        let is_new = is_new && (own_id.is_none() || base_id != Some(topic_id));
+        // After a restore the log's topic stays, because ZooKeeper's may be an older one from the backup.
+        let is_restored = matches!(scope, Scope::Overruling { is_restored: true, .. });
+        if is_new && own_id.is_some() && (own_id != base_id || is_restored) {
+            newer.disputed.push(format!("every partition of {name} (both sides have created a topic of that name)"));
+        }
+        if is_new && (own_id.is_none() || !is_restored) {
             let removal = own_id.map(|topic_id| RemoveTopicRecord { topic_id, ..Default::default() });
             records.splice(..0, removal.map(|removal| VersionedRecord::new(removal, 0)));
             newer.records = records;

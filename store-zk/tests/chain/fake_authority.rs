@@ -254,6 +254,32 @@ async fn a_topic_that_the_log_has_created_unseen_is_not_replaced_by_zookeepers_o
 }
 
 #[tokio::test(start_paused = true)]
+async fn after_a_restore_a_topic_that_brokers_have_created_again_is_not_replaced_in_silence() {
+    let of_broker = format!(r#"{{"version":3,"topic_id":"{}","partitions":{{"0":[3]}}}}"#, topic_id(3));
+    for accepts_loss in [false, true] {
+        let (zookeeper, _) = used().await;
+        let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { accepts_loss, ..options() });
+        let (base, mut writer) = governed(&store).await;
+        let marker = zookeeper.node(path::MIGRATION).expect("the marker").data;
+        let creation = batch(&base, topic(2, "new", 1));
+        writer.submit(creation.clone()).await.expect("a batch");
+        writer.barrier().await.expect("it is confirmed");
+        let restore = [(path::MIGRATION.to_owned(), marker), (path::topic("new"), of_broker.clone().into())];
+        zookeeper.foreign(restore.map(|(path, data)| ZkOp::set_data(path, data, None)).to_vec()).expect("a restore");
+        delete_controller(&zookeeper);
+        elect_broker(&zookeeper);
+        let image = creation.after;
+        let claimed = store.claim(&leader(2), &Expected::LogOverruling(extent(&image))).await.expect("the claim");
+        assert!(store.is_restored());
+        match store.writer(claimed).await.expect("a writer").overrule(&image, Some(&base)).await {
+            Ok(report) => assert!(accepts_loss && report.ahead.is_empty(), "{report:?}"),
+            Err(error) => assert!(!accepts_loss && error.to_string().contains("every partition of new"), "{error}"),
+        }
+        assert_eq!(zookeeper.node(&path::topic("new")).expect("the topic").data == of_broker, !accepts_loss);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_until_they_are_repaired() {
     let (zookeeper, _) = used().await;
     let shared = ZkStoreOptions { brokers_write: true, ..options() };
