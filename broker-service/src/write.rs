@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use metadata_core::error::{Error, ErrorKind, Outcome};
-use metadata_core::id::{KRaftLeaderEpoch, Position};
+use metadata_core::id::{KRaftLeaderEpoch, Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::{Append, Gathered, LeaderAndEpoch, MetadataLog};
 use metadata_core::record::{MetadataRecord, VersionedRecord, ZkMigrationState};
@@ -93,6 +94,9 @@ impl From<NotWritten> for KafkaError {
     }
 }
 
+/// Returns once every later leader knows that ZooKeeper has had the log up to this offset (exclusive end).
+pub type WatermarkCommit = Arc<dyn Fn(Offset) -> BoxFuture<'static, Result<(), Error>> + Send + Sync>;
+
 /// Writes decisions. Clones write to the same log, one at a time.
 #[derive(Clone)]
 pub struct MetadataWriter {
@@ -101,12 +105,13 @@ pub struct MetadataWriter {
     turns: Turns,
     /// The migration, and whether brokers are known to write settings too even before dual-write begins.
     migration: Option<(MigrationHandle, bool)>,
+    commit_watermark: Option<WatermarkCommit>,
 }
 
 impl MetadataWriter {
     /// A writer to `log`, behind `gate`, which takes its turn.
     pub fn new(log: Arc<dyn MetadataLog>, gate: Gate, turns: Turns) -> Self {
-        Self { log, gate, turns, migration: None }
+        Self { log, gate, turns, migration: None, commit_watermark: None }
     }
 
     /// The same, where brokers in ZooKeeper mode may change settings as well. While they can, during dual-write,
@@ -118,6 +123,13 @@ impl MetadataWriter {
     #[must_use]
     pub fn sharing_settings(self, migration: MigrationHandle, takes_over: bool) -> Self {
         Self { migration: Some((migration, takes_over)), ..self }
+    }
+
+    /// The same, where a change of shared settings is acknowledged only after `commit`. Until then the log would follow a
+    /// ZooKeeper that is restored from a backup without the change, and a revoked right would return.
+    #[must_use]
+    pub fn committing_watermarks(self, commit: WatermarkCommit) -> Self {
+        Self { commit_watermark: Some(commit), ..self }
     }
 
     /// The migration, if settings have to be changed through it.
@@ -229,9 +241,17 @@ impl MetadataWriter {
             };
         }
         if let Some(migration) = shares_settings {
+            let changed = async {
+                let written = self.change_settings(migration, &decide).await?;
+                let end_offset = written.as_ref().map(|written| written.end.end_offset);
+                if let Some((end_offset, commit)) = end_offset.zip(self.commit_watermark.as_ref()) {
+                    commit(end_offset).await.map_err(NotWritten::Log)?;
+                }
+                Ok::<_, NotWritten>(written)
+            };
             let written = tokio::select! {
                 biased;
-                written = self.change_settings(migration, &decide) => written?,
+                written = changed => written?,
                 () = self.deposed(led) => return Err(NotWritten::NotLeading),
                 () = tokio::time::sleep(wait_max.min(GATE_WAIT_MAX)) => return Err(NotWritten::Log(unanswered())),
             };

@@ -16,7 +16,7 @@ use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::error::{Error, ErrorKind, Outcome};
 use metadata_core::id::{NodeId, TimestampMs};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::Fence;
+use metadata_core::leadership::{Fence, ZkWatermark};
 use metadata_core::log::MetadataLog as _;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use metadata_core::record::ZkMigrationState;
@@ -347,7 +347,11 @@ impl Controller {
         });
         // A rollback keeps brokers from changing anything, as it does operators.
         let writer = MetadataWriter::new(Arc::<KraftLog>::clone(&log), gate.clone(), turns.clone());
-        let writer = writer.sharing_settings(handle.clone(), takes_over);
+        let committing = Arc::clone(&log);
+        let writer = writer.sharing_settings(handle.clone(), takes_over).committing_watermarks(Arc::new(move |end| {
+            let log = Arc::clone(&committing);
+            Box::pin(async move { log.commit_watermark(end).await })
+        }));
         let mut admin = answering.admin;
         admin.topics.controller = Some(data_dir.node_id);
         admin.controllers = brokers.iter().flat_map(|brokers| brokers.advertised.keys().copied()).collect();
@@ -507,6 +511,12 @@ impl Controller {
                 Err(error) => tracing::error!(%error, "the migration ended"),
             }
         }
+    }
+
+    /// The most that ZooKeeper has confirmed, as far as this controller knows. A ZooKeeper with less counts as restored
+    /// from a backup.
+    pub fn zookeeper_watermark(&self) -> Option<ZkWatermark> {
+        *self.log.zookeeper_watermark().borrow()
     }
 
     /// Znodes read from ZooKeeper so far, for whatever reason.

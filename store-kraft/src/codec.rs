@@ -43,8 +43,6 @@ pub(crate) enum Kind {
     PeerRequest = 10,
     /// The answer to a request.
     PeerAnswer = 11,
-    /// The most that ZooKeeper has confirmed.
-    Watermark = 12,
 }
 
 /// The current layout version of every kind. For messages between controllers it never changes, because both sides have

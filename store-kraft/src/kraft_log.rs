@@ -46,6 +46,7 @@ use crate::quorum::status::{QuorumMember, QuorumStatus};
 use crate::quorum::types::{QuorumSeal, Raft, RaftMetrics, StandingOrder, StoredMembership, node_id};
 use crate::quorum::view::View;
 use crate::sidecar::Sidecar;
+use crate::watermark::WatermarkCommitter;
 
 pub use crate::open::Recovery;
 
@@ -84,7 +85,7 @@ pub struct KraftLog {
     pub(crate) resigning: watch::Sender<Option<u64>>,
     pub(crate) changes: MemberChanges,
     pub(crate) held: watch::Sender<Option<Offset>>,
-    pub(crate) watermark: watch::Sender<Option<ZkWatermark>>,
+    pub(crate) watermark: WatermarkCommitter,
     pub(crate) peers: Option<Peers>,
     pub(crate) attendant: Attendant,
     pub(crate) tasks: Vec<Attended>,
@@ -204,9 +205,18 @@ impl KraftLog {
     }
 
     /// The most that ZooKeeper has confirmed to any leader of this log, as far as this member knows. The leader's store
-    /// raises it. The other members are told at once, but at most four times a second.
+    /// raises it. It is committed at once, but at most four times a second.
     pub fn zookeeper_watermark(&self) -> watch::Sender<Option<ZkWatermark>> {
-        self.watermark.clone()
+        self.watermark.known.clone()
+    }
+
+    /// Waits until the store has raised [`Self::zookeeper_watermark`] to `end_offset` (exclusive end), and commits it.
+    /// From then on every leader notices a ZooKeeper that has less. There is no time limit.
+    ///
+    /// # Errors
+    /// `Unavailable`, with an unknown outcome: this member no longer leads, or the log has stopped.
+    pub async fn commit_watermark(&self, end_offset: Offset) -> Result<()> {
+        self.watermark.commit_up_to(end_offset).await
     }
 
     /// The options with which the log was opened.

@@ -45,6 +45,7 @@
 //! - [`fetch`]: what brokers get from the log.
 //! - `peer`: communication between controllers. `pem` (feature `tls`): their certificates and keys.
 //! - `quorum`: openraft's types, group commit, and the state machine that derives the Kafka log from Raft's.
+//! - `watermark`: what ZooKeeper has confirmed, as entries of Raft's log.
 //! - `cache`: the image in sled, never the only copy.
 //! - `attended`: tasks that must not fail unnoticed. `own_threads`: the threads that only Raft uses.
 //! - `codec`: the only module that uses bincode. `disk`: all writes.

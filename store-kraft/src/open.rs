@@ -9,7 +9,6 @@ use std::time::Duration;
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::ZkWatermark;
 use metadata_core::log::LeaderAndEpoch;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -49,7 +48,7 @@ use crate::quorum::types::{MemberAddress, Raft, RaftNodeId, StoredMembership, ra
 use crate::quorum::view::View;
 use crate::raftlog::{self, Opened, RaftLogStore};
 use crate::sidecar::{Sidecar, StoredSnapshot};
-use crate::watermark;
+use crate::watermark::WatermarkCommitter;
 
 /// The size at which a segment of Raft's log is closed.
 const RAFT_SEGMENT_BYTES: u64 = 64 << 20;
@@ -91,7 +90,6 @@ struct Meeting {
 /// The content of the directory, verified and repaired.
 struct RecoveredDirectory {
     layout: Layout,
-    watermark: Option<ZkWatermark>,
     directory_id: DirectoryId,
     lock: Arc<DirectoryLock>,
     raft_log: Opened,
@@ -217,8 +215,7 @@ fn find(disk: &Disk, options: &KraftLogOptions) -> Result<RecoveredDirectory> {
             drawn
         }
     };
-    let watermark = watermark::read(&layout.raft())?;
-    Ok(RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery, watermark })
+    Ok(RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery })
 }
 
 /// Kafka refuses the directory of another topic, so we must not write to one.
@@ -425,8 +422,7 @@ async fn start(
     listener: Option<(TcpListener, Security)>,
     found: RecoveredDirectory,
 ) -> Result<(KraftLog, bool)> {
-    let RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery, watermark } =
-        found;
+    let RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery } = found;
     let own = raft_id(options.node_id);
     let health = Health::new();
     let segments = log.segments();
@@ -454,8 +450,7 @@ async fn start(
     let durable = watch::Sender::new(sidecar.applied.map(|applied| applied.index));
     let raft_log = raft_log.purging_behind(durable.subscribe());
     let held = watch::Sender::new(sidecar.hold.map(Offset));
-    let watermark = watch::Sender::new(watermark);
-    let persisting = watermark::persist(disk.clone(), layout.raft(), watermark.subscribe());
+    let watermark = watch::Sender::new(None);
     let state = StateMachine::new(sidecar, log, images, raft_log.table());
     let view = watch::Sender::new(View::default());
     let view_receiver = view.subscribe();
@@ -473,6 +468,7 @@ async fn start(
         layout: layout_there,
         limits,
         view,
+        watermark: watermark.clone(),
         recent: recent_there,
         health: health.clone(),
         durable,
@@ -540,9 +536,10 @@ async fn start(
     };
     let announcement = OwnAnnouncement::new(options.announcement.clone());
     let attendant = Attendant { health: health.clone(), raft: raft.clone() };
+    let watermark = WatermarkCommitter { raft: raft.clone(), view: view_receiver.clone(), known: watermark };
     let mut tasks = vec![
         attendant.attend("following who leads", leading.run()),
-        attendant.attend("saving ZooKeeper's position", persisting),
+        attendant.attend("committing ZooKeeper's position", watermark.clone().run()),
         attendant.attend("spacing elections", back_off(raft.clone(), election_timeout)),
     ];
     if let Some(cache) = cache.clone() {
@@ -556,7 +553,6 @@ async fn start(
             view: view_receiver.clone(),
             leadership: leadership_receiver.clone(),
             held: held.clone(),
-            watermark: watermark.clone(),
             machine: machine.clone(),
         });
         let (raft, roster_there) = (raft.clone(), Arc::clone(&roster));

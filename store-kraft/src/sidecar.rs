@@ -23,6 +23,7 @@ use crate::log::epochs::Epochs;
 use crate::quorum::proposal::StoredPosition;
 use crate::raftlog::{StoredLastMembership, StoredLogId};
 use crate::sealed::{self, SealError};
+use crate::watermark::StoredWatermark;
 
 /// The sidecar's content: see the module.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -45,6 +46,8 @@ pub(crate) struct Sidecar {
     /// The offset (inclusive) from which the log was last kept for a store that lags behind, because after a restart it
     /// may take a while until that store repeats its hold.
     pub(crate) hold: Option<i64>,
+    /// The most that ZooKeeper has confirmed, as of `applied`.
+    pub(crate) watermark: Option<StoredWatermark>,
 }
 
 /// An open transaction. Its records are only in Raft's log.
@@ -68,6 +71,8 @@ pub(crate) struct Base {
     pub(crate) membership: StoredLastMembership,
     /// The end of the Kafka log as of `applied`.
     pub(crate) position: StoredPosition,
+    /// The most that ZooKeeper has confirmed, as of `applied`.
+    pub(crate) watermark: Option<StoredWatermark>,
 }
 
 /// A snapshot as Raft sees it: the `.checkpoint` file of this position.
@@ -122,6 +127,7 @@ mod tests {
             applied,
             membership: StoredLastMembership::default(),
             position: StoredPosition { epoch: 2, end_offset: 40 },
+            watermark: None,
         };
         let sidecar = Sidecar {
             applied,
@@ -132,15 +138,17 @@ mod tests {
             staged: Some(Staged { begin: StoredLogId { term: 2, index: 7 }, batches: 3, before: base.clone() }),
             snapshot: Some(StoredSnapshot { base }),
             hold: Some(38),
+            watermark: Some(StoredWatermark { epoch: 5, end_offset: 39 }),
         };
         let golden = [
             1, 4, 1, // format, kind, version
             1, 2, 9, // applied
             0, 0, 0, // no membership yet
             82, 2, 2, 0, 4, 60, 6, // end offset, epochs and restart, zig-zag
-            1, 2, 7, 3, 1, 2, 9, 0, 0, 0, 4, 80, // staged
-            1, 1, 2, 9, 0, 0, 0, 4, 80, // snapshot
+            1, 2, 7, 3, 1, 2, 9, 0, 0, 0, 4, 80, 0, // staged
+            1, 1, 2, 9, 0, 0, 0, 4, 80, 0, // snapshot
             1, 76, // hold
+            1, 10, 78, // watermark
         ];
         assert_eq!(codec::encode(Kind::Sidecar, &sidecar).unwrap(), golden);
         assert_eq!(codec::decode::<Sidecar>(Kind::Sidecar, &golden).unwrap(), sidecar);

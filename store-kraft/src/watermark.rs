@@ -1,50 +1,78 @@
-//! Keeps the [`ZkWatermark`] across restarts. The leader's store raises it, and the other members learn it from the
-//! leader's announcements, so that any later leader can tell that ZooKeeper was restored from a backup.
+//! Keeps the [`ZkWatermark`] in Raft's log, so that any later leader can tell that ZooKeeper was restored from a backup.
+//! The leader's store raises it in memory, and it is committed from there. It adds nothing to the Kafka log.
 
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{Offset, ZkControllerEpoch};
 use metadata_core::leadership::ZkWatermark;
+use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::codec::Kind;
-use crate::disk::Disk;
-use crate::log::damage::LogError;
-use crate::sealed;
+use crate::quorum::proposal::Proposal;
+use crate::quorum::types::Raft;
+use crate::quorum::view::View;
 
-/// The least time between two writes of the file, because under load the watermark rises with every batch.
-const WRITE_PAUSE: Duration = Duration::from_secs(1);
+/// The pause between two entries that no client waits for, because under load the watermark rises with every batch.
+const COMMIT_PAUSE: Duration = Duration::from_millis(250);
 
-/// A watermark on the disk and between controllers: the epoch, and the offset.
-pub(crate) type StoredWatermark = (i32, i64);
-
-pub(crate) fn to_stored(watermark: ZkWatermark) -> StoredWatermark {
-    (watermark.epoch.0, watermark.end_offset.0)
+/// [`ZkWatermark`] as it is stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredWatermark {
+    pub(crate) epoch: i32,
+    pub(crate) end_offset: i64,
 }
 
-pub(crate) fn from_stored((epoch, end_offset): StoredWatermark) -> ZkWatermark {
-    ZkWatermark { epoch: ZkControllerEpoch(epoch), end_offset: Offset(end_offset) }
+impl From<ZkWatermark> for StoredWatermark {
+    fn from(watermark: ZkWatermark) -> Self {
+        Self { epoch: watermark.epoch.0, end_offset: watermark.end_offset.0 }
+    }
 }
 
-fn path(raft_dir: &Path) -> PathBuf {
-    raft_dir.join("zookeeper-watermark")
+impl From<StoredWatermark> for ZkWatermark {
+    fn from(stored: StoredWatermark) -> Self {
+        Self { epoch: ZkControllerEpoch(stored.epoch), end_offset: Offset(stored.end_offset) }
+    }
 }
 
-/// The watermark in the folder of Raft's log; `None` if there is no file. Blocks on the disk.
-pub(crate) fn read(raft_dir: &Path) -> Result<Option<ZkWatermark>, LogError> {
-    Ok(sealed::read(&path(raft_dir), Kind::Watermark)?.map(from_stored))
+/// Commits the watermark that this member knows.
+#[derive(Clone)]
+pub(crate) struct WatermarkCommitter {
+    pub(crate) raft: Raft,
+    pub(crate) view: watch::Receiver<View>,
+    /// Raised by the store, and by every applied entry.
+    pub(crate) known: watch::Sender<Option<ZkWatermark>>,
 }
 
-/// Writes the watermark whenever it has risen, while the log is open. A failure only makes the file older.
-pub(crate) async fn persist(disk: Disk, raft_dir: PathBuf, mut watermark: watch::Receiver<Option<ZkWatermark>>) {
-    while watermark.changed().await.is_ok() {
-        let Some(stored) = watermark.borrow_and_update().map(to_stored) else { continue };
-        let (disk, path) = (disk.clone(), path(&raft_dir));
-        let written = tokio::task::spawn_blocking(move || sealed::write(&disk, &path, Kind::Watermark, &stored));
-        if let Ok(Err(error)) = written.await {
-            tracing::warn!(%error, "ZooKeeper's position was not saved");
+impl WatermarkCommitter {
+    /// Commits the watermark whenever it has risen. Never returns.
+    pub(crate) async fn run(self) {
+        let mut known = self.known.subscribe();
+        while known.changed().await.is_ok() {
+            if let Err(error) = self.commit().await {
+                tracing::debug!(%error, "ZooKeeper's position is left to the next leader");
+            }
+            tokio::time::sleep(COMMIT_PAUSE).await;
         }
-        tokio::time::sleep(WRITE_PAUSE).await;
+    }
+
+    /// Returns once a watermark of at least `end_offset` is committed.
+    pub(crate) async fn commit_up_to(&self, end_offset: Offset) -> Result<()> {
+        let reaches = |watermark: &Option<ZkWatermark>| watermark.is_some_and(|it| it.end_offset >= end_offset);
+        // This can't fail, because `self` has a sender.
+        drop(self.known.subscribe().wait_for(reaches).await);
+        if reaches(&self.view.borrow().watermark) {
+            return Ok(());
+        }
+        self.commit().await
+    }
+
+    async fn commit(&self) -> Result<()> {
+        let committed = self.view.borrow().watermark;
+        let Some(known) = (*self.known.borrow()).filter(|known| Some(*known) != committed) else { return Ok(()) };
+        let written = self.raft.client_write(Proposal::Watermark(known.into())).await;
+        written.map(drop).map_err(|error| {
+            Error::unknown(ErrorKind::Unavailable, format!("ZooKeeper's position was not committed: {error}"))
+        })
     }
 }

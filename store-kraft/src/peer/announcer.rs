@@ -8,7 +8,6 @@ use async_trait::async_trait;
 use metadata_core::controllers::{Announcer, ControllerAnnouncement, Controllers, Taken};
 use metadata_core::error::{Outcome, Result};
 use metadata_core::id::{NodeId, Offset};
-use metadata_core::leadership::ZkWatermark;
 use metadata_core::log::LeaderAndEpoch;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -22,13 +21,9 @@ use crate::quorum::machine::Machine;
 use crate::quorum::members::Members;
 use crate::quorum::types::MemberAddress;
 use crate::quorum::view::View;
-use crate::watermark;
 
 /// How often each controller sends its announcement to all others.
 const EVERY: Duration = Duration::from_secs(1);
-
-/// The least time between two extra announcements of a higher watermark, because under load it rises with every batch.
-const WATERMARK_PAUSE: Duration = Duration::from_millis(250);
 
 /// This controller's own announcement, parts of which change at run time. Clones belong to the same controller.
 #[derive(Clone)]
@@ -80,7 +75,6 @@ pub(crate) struct Announcing {
     pub(crate) leadership: watch::Receiver<LeaderAndEpoch>,
     /// The offset from which this member keeps the log.
     pub(crate) held: watch::Sender<Option<Offset>>,
-    pub(crate) watermark: watch::Sender<Option<ZkWatermark>>,
     pub(crate) machine: Machine,
 }
 
@@ -90,9 +84,7 @@ impl Announcing {
         let active = self.leadership.borrow().active;
         let hold = self.held.borrow().filter(|_| active);
         let taken = self.announcement.taken_before().filter(|_| active);
-        let mut announced = Announced::new(&self.announcement.now(), position, hold, taken);
-        announced.watermark = self.watermark.borrow().map(watermark::to_stored);
-        announced
+        Announced::new(&self.announcement.now(), position, hold, taken)
     }
 
     /// Keeps as much of the log as the leader does. If this member becomes the leader, it can then continue where
@@ -103,9 +95,6 @@ impl Announcing {
             self.held.send_replace(Some(hold));
             self.machine.hold(hold);
         }
-        if let Some(heard) = announced.watermark.map(watermark::from_stored) {
-            self.watermark.send_if_modified(|known| heard.raise(known));
-        }
         if let Some(taken) = announced.taken().filter(|_| leads) {
             self.announcement.brokers_have_taken(taken);
         }
@@ -114,23 +103,6 @@ impl Announcing {
 
 /// Sends this controller's announcement to all members, again and again. Never returns.
 pub(crate) async fn announce(dialer: Arc<Dialer>, announcing: Arc<Announcing>) {
-    tokio::join!(announce_regularly(&dialer, &announcing), announce_watermarks(&dialer, &announcing));
-}
-
-/// Tells the others at once when ZooKeeper has confirmed more. If the leader died with that knowledge, the next one
-/// would not notice a restore that has lost this change, and would bring a revoked right back.
-async fn announce_watermarks(dialer: &Arc<Dialer>, announcing: &Arc<Announcing>) {
-    let (mut watermark, mut asked) = (announcing.watermark.subscribe(), JoinSet::new());
-    while watermark.changed().await.is_ok() {
-        while asked.try_join_next().is_some() {}
-        if announcing.leadership.borrow().active {
-            tell_all(&mut asked, dialer, announcing);
-            tokio::time::sleep(WATERMARK_PAUSE).await;
-        }
-    }
-}
-
-async fn announce_regularly(dialer: &Arc<Dialer>, announcing: &Arc<Announcing>) {
     let mut every = tokio::time::interval(EVERY);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut asked = JoinSet::new();
@@ -138,13 +110,9 @@ async fn announce_regularly(dialer: &Arc<Dialer>, announcing: &Arc<Announcing>) 
         every.tick().await;
         asked.abort_all();
         while asked.join_next().await.is_some() {}
-        tell_all(&mut asked, dialer, announcing);
-    }
-}
-
-fn tell_all(asked: &mut JoinSet<()>, dialer: &Arc<Dialer>, announcing: &Arc<Announcing>) {
-    for (id, member) in dialer.roster().members() {
-        asked.spawn(tell(Arc::clone(dialer), Arc::clone(announcing), id, member));
+        for (id, member) in dialer.roster().members() {
+            asked.spawn(tell(Arc::clone(&dialer), Arc::clone(&announcing), id, member));
+        }
     }
 }
 

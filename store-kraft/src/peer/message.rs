@@ -135,8 +135,6 @@ pub(crate) struct Announced {
     pub(crate) hold: Option<i64>,
     /// Only set by the leader.
     taken: Option<StoredTaken>,
-    /// The most that ZooKeeper has confirmed, as far as the sender knows.
-    pub(crate) watermark: Option<crate::watermark::StoredWatermark>,
 }
 
 /// What brokers have received: the controller epoch in ZooKeeper, and each broker's id, epoch and position in the log.
@@ -165,7 +163,6 @@ impl Announced {
             epoch: position.epoch.0,
             end_offset: position.end_offset.0,
             hold: hold.map(|hold| hold.0),
-            watermark: None,
             taken: taken.map(|Taken { zk_epoch, brokers }| {
                 (zk_epoch.0, brokers.into_iter().map(|(id, (epoch, end))| (id.0, epoch.0, end.0)).collect())
             }),
@@ -382,7 +379,7 @@ mod tests {
         let announce = Request::Announce(announced);
         assert_eq!(
             codec::encode(Kind::PeerRequest, &announce).unwrap(),
-            [1, 10, 1, 3, 1, 2, 42, 0, 1, 1, 1, 1, 97, 1, 98, 6, 80, 1, 60, 1, 14, 1, 2, 18, 70, 0]
+            [1, 10, 1, 3, 1, 2, 42, 0, 1, 1, 1, 1, 97, 1, 98, 6, 80, 1, 60, 1, 14, 1, 2, 18, 70]
         );
 
         let answers = [

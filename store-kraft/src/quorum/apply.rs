@@ -17,6 +17,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs};
 use metadata_core::image::{ImageLoader, MetadataImage};
+use metadata_core::leadership::ZkWatermark;
 use metadata_core::log::Append;
 use metadata_core::record::{LeaderChangeMessage, LeaderChangeVoter, VersionedRecord};
 
@@ -75,6 +76,7 @@ pub(crate) struct StateMachine {
     pub(crate) snapshot: Option<StoredSnapshot>,
     /// The offset (inclusive) from which the log is kept for a store that lags behind.
     pub(crate) hold: Option<Offset>,
+    pub(crate) watermark: Option<ZkWatermark>,
 }
 
 /// The state that a snapshot is taken of.
@@ -107,6 +109,7 @@ impl StateMachine {
             restarted_at: Offset(sidecar.restarted_at),
             snapshot: sidecar.snapshot,
             hold: sidecar.hold.map(Offset),
+            watermark: sidecar.watermark.map(Into::into),
         }
     }
 
@@ -137,6 +140,7 @@ impl StateMachine {
             staged: self.transaction.as_ref().map(|transaction| transaction.staged.clone()),
             snapshot: self.snapshot.clone(),
             hold: self.hold.map(|hold| hold.0),
+            watermark: self.watermark.map(Into::into),
         }
     }
 
@@ -160,6 +164,7 @@ impl StateMachine {
             applied: self.applied.map(Into::into),
             membership: (&self.membership).into(),
             position: self.image().position().into(),
+            watermark: self.watermark.map(Into::into),
         }
     }
 
@@ -170,6 +175,7 @@ impl StateMachine {
         self.restarted_at = image.position().end_offset;
         self.applied = snapshot.base.applied.map(Into::into);
         self.membership = snapshot.base.membership.clone().into();
+        self.watermark = snapshot.base.watermark.map(Into::into);
         self.loader = ImageLoader::new(image);
         self.transaction = None;
         self.snapshot = Some(snapshot);
@@ -202,6 +208,10 @@ impl StateMachine {
                     answers.push(answer.map(Into::into));
                 }
                 Applied::Batches(answers)
+            }
+            Payload::Normal(Proposal::Watermark(watermark)) => {
+                ZkWatermark::from(*watermark).raise(&mut self.watermark);
+                Applied::Nothing
             }
         };
         self.applied = Some(entry.log_id);

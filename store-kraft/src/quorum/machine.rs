@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::LogExtent;
+use metadata_core::leadership::{LogExtent, ZkWatermark};
 use openraft::{AnyError, StorageIOError};
 use tokio::sync::{oneshot, watch};
 
@@ -86,6 +86,8 @@ pub(crate) struct MachineParts {
     pub(crate) layout: Layout,
     pub(crate) limits: Limits,
     pub(crate) view: watch::Sender<View>,
+    /// Is raised to the committed watermark.
+    pub(crate) watermark: watch::Sender<Option<ZkWatermark>>,
     pub(crate) recent: Arc<RecentImages>,
     pub(crate) health: Health,
     /// Publishes the last entry (inclusive) up to which the applied state is durable.
@@ -115,6 +117,7 @@ impl Machine {
             layout: parts.layout,
             limits: parts.limits,
             view: parts.view,
+            watermark: parts.watermark,
             recent: parts.recent,
             health: parts.health,
             durable: parts.durable,
@@ -198,6 +201,7 @@ struct Worker {
     layout: Layout,
     limits: Limits,
     view: watch::Sender<View>,
+    watermark: watch::Sender<Option<ZkWatermark>>,
     recent: Arc<RecentImages>,
     health: Health,
     durable: watch::Sender<Option<u64>>,
@@ -411,6 +415,10 @@ impl Worker {
         let log = &self.state.log;
         let (epochs, began) = (log.epochs().as_slice().to_vec(), log.began().clone());
         let extent = LogExtent { epochs, end_offset: log.end(), began };
+        // Before the view, which makes a new leader active, so that its first claim compares ZooKeeper with it.
+        if let Some(committed) = self.state.watermark {
+            self.watermark.send_if_modified(|known| committed.raise(known));
+        }
         self.view.send_replace(View {
             image,
             start: self.state.log.start(),
@@ -420,6 +428,7 @@ impl Worker {
             snapshots_failed: self.snapshots_failed.clone(),
             snapshot_due: self.since_snapshot >= self.snapshot_after,
             hold_given_up: self.hold_given_up(),
+            watermark: self.state.watermark,
         });
     }
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::batch::BATCH_BYTES_MAX;
 use crate::codec::Blob;
+use crate::watermark::StoredWatermark;
 
 /// The maximum size of the batches that share an entry, in bytes (inclusive).
 pub(crate) const GROUP_BYTES_MAX: usize = BATCH_BYTES_MAX;
@@ -31,6 +32,8 @@ pub(crate) enum Proposal {
         /// The batches in the order of the calls.
         batches: Vec<ProposedBatch>,
     },
+    /// What ZooKeeper has confirmed to the leader.
+    Watermark(StoredWatermark),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,7 +81,7 @@ impl From<ProposedTxn> for Txn {
 /// What `apply` did with an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) enum Applied {
-    /// A blank or membership entry, which adds nothing to the Kafka log.
+    /// A blank entry, a membership or a watermark, which adds nothing to the Kafka log.
     #[default]
     Nothing,
     /// The leader's first entry: the log now ends here, and the leader may act.

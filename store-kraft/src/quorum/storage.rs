@@ -17,6 +17,7 @@ use super::types::{Entry, LogId, RaftTypes, SnapshotMeta, StorageError, StoredMe
 use crate::log::SnapshotId;
 use crate::log::snapshot::{SnapshotReader, write_snapshot};
 use crate::sidecar::{Base, StoredSnapshot};
+use crate::watermark::StoredWatermark;
 
 /// Wraps any error of a snapshot for openraft, which then stops.
 fn snapshot_error(error: impl std::fmt::Display) -> StorageError {
@@ -33,15 +34,22 @@ fn text(error: impl std::fmt::Display) -> String {
 }
 
 /// Raft's id of a snapshot: Kafka's id and the last entry that it covers, because different entries may result in the
-/// same Kafka log.
+/// same Kafka log. The watermark follows, because Kafka's file has no place for it.
 fn raft_snapshot_id(snapshot: &StoredSnapshot) -> String {
     let index = snapshot.base.applied.map_or(0, |applied| applied.index);
-    format!("{}-{index}", snapshot.id())
+    let watermark = snapshot.base.watermark.map(|it| format!(" {} {}", it.epoch, it.end_offset));
+    format!("{}-{index}{}", snapshot.id(), watermark.unwrap_or_default())
 }
 
-fn kafka_snapshot_id(raft: &str) -> Option<SnapshotId> {
-    let (kafka, _index) = raft.rsplit_once('-')?;
-    SnapshotId::from_file_name(&format!("{kafka}.checkpoint"))
+/// Kafka's id and the watermark; `None` if the text is not from [`raft_snapshot_id`].
+fn parse_snapshot_id(raft: &str) -> Option<(SnapshotId, Option<StoredWatermark>)> {
+    let (ids, watermark) = match raft.split(' ').collect::<Vec<_>>()[..] {
+        [ids] => (ids, None),
+        [ids, epoch, end] => (ids, Some(StoredWatermark { epoch: epoch.parse().ok()?, end_offset: end.parse().ok()? })),
+        _ => return None,
+    };
+    let (kafka, _index) = ids.rsplit_once('-')?;
+    Some((SnapshotId::from_file_name(&format!("{kafka}.checkpoint"))?, watermark))
 }
 
 fn meta(snapshot: &StoredSnapshot) -> SnapshotMeta {
@@ -144,11 +152,15 @@ impl RaftStateMachine<RaftTypes> for Machine {
         meta: &SnapshotMeta,
         snapshot: Box<tokio::fs::File>,
     ) -> Result<(), StorageError> {
-        let id = kafka_snapshot_id(&meta.snapshot_id)
+        let (id, watermark) = parse_snapshot_id(&meta.snapshot_id)
             .ok_or_else(|| snapshot_error(format!("{} is not an id of a snapshot", meta.snapshot_id)))?;
         let position = StoredPosition { epoch: id.epoch.0, end_offset: id.end_offset.0 };
-        let base =
-            Base { applied: meta.last_log_id.map(Into::into), membership: (&meta.last_membership).into(), position };
+        let base = Base {
+            applied: meta.last_log_id.map(Into::into),
+            membership: (&meta.last_membership).into(),
+            position,
+            watermark,
+        };
         let received = snapshot.into_std().await;
         let machine = self.clone();
         let image = blocking(move || adopt(&machine, received, id)).await.map_err(snapshot_error)?;
@@ -196,17 +208,19 @@ mod tests {
 
     #[test]
     fn raft_and_kafka_ids_of_a_snapshot_belong_together() {
-        let snapshot = StoredSnapshot {
-            base: Base {
+        let watermark = StoredWatermark { epoch: 5, end_offset: 39 };
+        for (watermark, text) in [(None, ""), (Some(watermark), " 5 39")] {
+            let base = Base {
                 applied: Some(StoredLogId { term: 4, index: 77 }),
                 membership: Default::default(),
                 position: StoredPosition { epoch: 3, end_offset: 42 },
-            },
-        };
-        let raft = raft_snapshot_id(&snapshot);
-        assert_eq!(raft, "00000000000000000042-0000000003-77");
-        let expected = SnapshotId { end_offset: Offset(42), epoch: KRaftLeaderEpoch(3) };
-        assert_eq!(kafka_snapshot_id(&raft), Some(expected));
-        assert_eq!(kafka_snapshot_id("42-3-1"), None);
+                watermark,
+            };
+            let raft = raft_snapshot_id(&StoredSnapshot { base });
+            assert_eq!(raft, format!("00000000000000000042-0000000003-77{text}"));
+            let expected = SnapshotId { end_offset: Offset(42), epoch: KRaftLeaderEpoch(3) };
+            assert_eq!(parse_snapshot_id(&raft), Some((expected, watermark)));
+        }
+        assert_eq!(parse_snapshot_id("42-3-1"), None);
     }
 }

@@ -53,6 +53,7 @@ fn built(disk: Disk, health: Health) -> (tempfile::TempDir, RaftLogStore, Machin
     let (raft_log, _) = RaftLogStore::start(opened, 0, health.clone(), Arc::clone(&lock)).unwrap();
     let images = Images { end: MetadataImage::empty(), before: MetadataImage::empty() };
     let parts = MachineParts {
+        watermark: watch::Sender::new(None),
         state: StateMachine::new(Sidecar::default(), log, images, raft_log.table()),
         disk,
         layout,
@@ -79,7 +80,7 @@ async fn a_member_goes_on_in_the_epoch_of_the_snapshot_that_it_was_sent() {
     let position = Position { epoch: KRaftLeaderEpoch(7), end_offset: Offset(40) };
     let image = MetadataDelta::new(&MetadataImage::empty()).apply(position, TimestampMs(5));
     let applied = Some(StoredLogId { term: 7, index: 12 });
-    let base = Base { applied, membership: Default::default(), position: position.into() };
+    let base = Base { applied, membership: Default::default(), position: position.into(), watermark: None };
     machine.install(StoredSnapshot { base }, image).await.unwrap();
 
     let mut batch = BatchBuilder::data(TimestampMs(6));
@@ -117,6 +118,7 @@ async fn a_log_that_ends_before_a_snapshot_that_was_installed_has_lost_nothing()
     let position = Position { epoch: KRaftLeaderEpoch(7), end_offset: Offset(40) };
     let image = MetadataDelta::new(&MetadataImage::empty()).apply(position, TimestampMs(5));
     let base = Base {
+        watermark: None,
         applied: Some(StoredLogId { term: 7, index: 12 }),
         membership: Default::default(),
         position: position.into(),

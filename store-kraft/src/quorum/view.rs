@@ -2,7 +2,7 @@
 
 use metadata_core::id::Offset;
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::LogExtent;
+use metadata_core::leadership::{LogExtent, ZkWatermark};
 
 use super::apply::Started;
 /// The applied state at one moment. Readers of the log must not look beyond its end.
@@ -24,4 +24,6 @@ pub(crate) struct View {
     pub(crate) snapshot_due: bool,
     /// Whether something was removed that the store that lags behind would need.
     pub(crate) hold_given_up: bool,
+    /// The committed watermark.
+    pub(crate) watermark: Option<ZkWatermark>,
 }

@@ -118,6 +118,7 @@ mod tests {
             epoch: 2,
             batches: vec![batch(Some(7), ProposedTxn::None), batch(None, ProposedTxn::End { batches: 3 })],
         };
+        let watermark = crate::watermark::StoredWatermark { epoch: 5, end_offset: 39 };
         let address = MemberAddress::at("h:1");
         let membership = Membership::new(vec![BTreeSet::from([1])], BTreeMap::from([(1, address)]));
         let entry = |index, payload| Entry { log_id: log_id(2, index), payload };
@@ -126,6 +127,7 @@ mod tests {
             (entry(5, Payload::Normal(start)), vec![1, 1, 1, 2, 5, 1, 0, 0xfb, 0x70, 0x17, 10, 1, 0xfb, 0x70, 0x17]),
             (entry(6, Payload::Normal(append)), vec![1, 1, 1, 2, 6, 1, 1, 4, 2, 1, 14, 0, 2, 9, 9, 0, 3, 3, 2, 9, 9]),
             (entry(7, Payload::Membership(membership)), vec![1, 1, 1, 2, 7, 2, 1, 1, 1, 1, 1, 3, b'h', b':', b'1']),
+            (entry(8, Payload::Normal(Proposal::Watermark(watermark))), vec![1, 1, 1, 2, 8, 1, 2, 10, 78]),
         ]
     }
 

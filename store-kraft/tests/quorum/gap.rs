@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use metadata_core::id::ZkControllerEpoch;
+use metadata_core::leadership::ZkWatermark;
 use metadata_core::log::MetadataLog as _;
 
 use crate::quorum::{Quorum, make_topics, reaches};
@@ -16,6 +18,9 @@ async fn a_follower_that_was_cut_off_and_needs_a_snapshot_goes_on() {
     let lagging = Arc::clone(quorum.log(away));
 
     quorum.isolate(away);
+    let watermark = Some(ZkWatermark { epoch: ZkControllerEpoch(5), end_offset: end });
+    leader.zookeeper_watermark().send_replace(watermark);
+    leader.commit_watermark(end).await.unwrap();
     make_topics(&leader, epoch, 30..33).await;
     leader.snapshot().await.unwrap();
     make_topics(&leader, epoch, 33..36).await;
@@ -24,6 +29,7 @@ async fn a_follower_that_was_cut_off_and_needs_a_snapshot_goes_on() {
     let end = make_topics(&leader, epoch, 36..136).await;
     quorum.join(away);
     reaches(&lagging, end).await;
+    assert_eq!(*lagging.zookeeper_watermark().borrow(), watermark, "the snapshot has brought it");
 
     // The follower must be able to read its own log from here on, and to become the leader.
     let (leader, epoch) = quorum.leader().await;

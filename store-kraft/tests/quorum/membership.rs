@@ -3,7 +3,8 @@
 use fencing::Quorum as _;
 use metadata_core::controllers::Controllers as _;
 use metadata_core::error::{ErrorKind, Outcome};
-use metadata_core::id::NodeId;
+use metadata_core::id::{NodeId, Offset, ZkControllerEpoch};
+use metadata_core::leadership::ZkWatermark;
 use store_kraft::StandingOrder;
 
 use crate::quorum::*;
@@ -246,6 +247,29 @@ async fn a_standing_order_is_known_to_each_later_leader_and_to_one_that_is_added
     for (_, log) in quorum.logs() {
         until("it was taken back", || log.standing_order().is_none()).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_committed_watermark_is_known_after_a_restart_without_its_leader() {
+    let mut quorum = Quorum::of_three().await;
+    let (leader, _) = quorum.leader().await;
+    let watermark = |end| Some(ZkWatermark { epoch: ZkControllerEpoch(5), end_offset: Offset(end) });
+    // The second one falls into the pause after the first.
+    for end in [1, 2] {
+        leader.zookeeper_watermark().send_replace(watermark(end));
+        leader.commit_watermark(Offset(end)).await.unwrap();
+    }
+    let first = leader.options().node_id;
+    drop(leader);
+    let others: Vec<_> = ids(&[3000, 3001, 3002]).into_iter().filter(|id| *id != first).collect();
+    for id in std::iter::once(first).chain(others.clone()) {
+        quorum.stop(id).await;
+    }
+    for id in others {
+        quorum.start(id).await;
+    }
+    let (leader, _) = quorum.leader().await;
+    assert_eq!(*leader.zookeeper_watermark().borrow(), watermark(2));
 }
 
 /// By default openraft asserts that a follower never loses what it has confirmed.

@@ -95,20 +95,15 @@ async fn a_zookeeper_that_went_back_in_time_is_noticed_by_former_followers_after
     let leader = trio.leader().await;
     let session = trio.session().await;
     let backup = session.get_data("/migration").await.unwrap().data;
-    let saved = |id| std::fs::read(trio.data_dir(id).join("raft/zookeeper-watermark")).ok();
-    let agreed = async |unlike| {
-        while saved(leader).is_none() || saved(leader) == unlike || IDS.iter().any(|id| saved(*id) != saved(leader)) {
+    trio.make(leader, "one").await.unwrap();
+    let end = trio.of(leader).image().position().end_offset;
+    let is_known = |id: &NodeId| trio.of(*id).zookeeper_watermark().is_some_and(|it| it.end_offset >= end);
+    let all_know = async {
+        while !IDS.iter().all(is_known) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        saved(leader)
     };
-    // Twice, because the first value that all have saved may be from before the backup.
-    let mut last = None;
-    for topic in ["one", "two"] {
-        trio.make(leader, topic).await.unwrap();
-        trio.leader().await;
-        last = tokio::time::timeout(PATIENCE, agreed(last)).await.unwrap();
-    }
+    tokio::time::timeout(PATIENCE, all_know).await.unwrap();
     trio = trio.stopped().await;
     session.multi(vec![store_zk::client::ZkOp::set_data("/migration", backup, None)]).await.unwrap();
     for id in IDS.into_iter().filter(|id| *id != leader) {
