@@ -43,6 +43,7 @@ use crate::changes::{self, Rules};
 use crate::compare::{Compared, Showing, compare, context, estimate};
 use crate::control::{ChangesMade, Reporter};
 use crate::directory::data_dir::{DataDir, who_holds};
+use crate::end_conditions::EndConditions;
 use crate::failure::Failure;
 use crate::hand_over::quorum_seal::open_again;
 use crate::hand_over::{HandedOver, Successor};
@@ -278,6 +279,10 @@ impl Controller {
             channel.at(metadata_version).with_topics_of(Arc::<ZkStore>::clone(&store))
         });
         let deliveries = channel.as_ref().map(TcpBrokerChannel::deliveries).unwrap_or_default();
+        let restarts = brokers
+            .as_ref()
+            .map(|it| Arc::new(Restarts::new(it.channel.clone(), it.inter_broker_listener.clone(), log.raft_dir())));
+        let conditions = EndConditions { log: Arc::clone(&log), brokers: settings_check.clone().zip(restarts.clone()) };
         let mut ports = Ports {
             log: Arc::<KraftLog>::clone(&log),
             zookeeper: Arc::<Measured>::clone(&measured),
@@ -286,6 +291,7 @@ impl Controller {
             broker_ids: Box::new(store.broker_ids()),
             assigned_replicas: Arc::new(Assigned(Arc::clone(&store))),
             channel: channel.map(|channel| Arc::new(channel) as Arc<dyn BrokerChannel>),
+            finalization_check: Some(Arc::new(conditions)),
         };
         let owed = (looked == SecretCheck::NotYet).then(|| SecretOwed {
             log: Arc::<KraftLog>::clone(&log),
@@ -356,9 +362,6 @@ impl Controller {
         admin.topics.controller = Some(data_dir.node_id);
         admin.controllers = brokers.iter().flat_map(|brokers| brokers.advertised.keys().copied()).collect();
         let rules = Rules { admin: admin.clone(), serves: brokers.is_some() };
-        let restarts = brokers
-            .as_ref()
-            .map(|it| Arc::new(Restarts::new(it.channel.clone(), it.inter_broker_listener.clone(), log.raft_dir())));
         let observing = restarts
             .clone()
             .map(|restarts| log.attend("observing the brokers", restarts.observe(Arc::<KraftLog>::clone(&log))));
@@ -741,17 +744,6 @@ impl Controller {
             .next("`zk2kraft go` returns once they have, or once they have their own controller back"));
         }
         let already = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
-        let settings = if already { Vec::new() } else { self.setting_blockers(options.despite_brokers).await };
-        if !settings.is_empty() {
-            return Err(Failure::blocked(
-                "the migration can't be finalized with these settings, and dual-write goes on",
-            )
-            .whys(settings)
-            .next("restart the controllers one by one if you change their file, then run the same command again"));
-        }
-        if !already {
-            self.check_nothing_lost().await?;
-        }
         let asked = self.handle.finalize(options).await;
         let asked = asked.map_err(|error| {
             let status = self.watch().borrow().clone();

@@ -42,7 +42,7 @@ impl Handler for Controller {
                 if !dry_run {
                     self.await_scrapes(reporter).await?;
                 }
-                to_value(self.hand_over(release, dry_run, despite_brokers).await?)
+                to_value(self.hand_over(release, crate::HandOverOptions { dry_run, despite_brokers }).await?)
             }
             Request::CallOffHandOver => to_value(self.call_off_hand_over().await?),
             Request::Verify { differences_max, show_secrets } => {

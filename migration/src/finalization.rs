@@ -8,10 +8,12 @@
 //! | divergence | a znode differs from what the log says, or the comparison looked at nothing |
 //! | requests | an old tool has left a request in ZooKeeper that was not carried out |
 //! | lag | ZooKeeper lacks a record: POST_MIGRATION is appended at exactly the offset that ZooKeeper confirmed |
+//! | the application's | its [`FinalizationCheck`] objects |
 
 use std::collections::BTreeMap;
 use std::fmt;
 
+use async_trait::async_trait;
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::{NodeId, Position};
@@ -72,6 +74,8 @@ pub enum Blocker {
         /// How often finalization was tried.
         attempts: u32,
     },
+    /// An objection of the [`FinalizationCheck`].
+    Objection(String),
 }
 
 impl fmt::Display for Blocker {
@@ -116,6 +120,7 @@ impl fmt::Display for Blocker {
                     "the log grew in each of {attempts} attempts to end dual-write: try again when there is less load"
                 )
             }
+            Self::Objection(text) => f.write_str(text),
         }
     }
 }
@@ -143,6 +148,25 @@ pub struct FinalizeOptions {
     pub despite_brokers: bool,
     /// Check every guard, but don't end the migration.
     pub dry_run: bool,
+}
+
+/// The application's own conditions for the end of the migration, for example that every broker still has its messages.
+/// They are checked before each attempt, whether an operator has asked for it or the flags are gone. Dual-write goes on
+/// meanwhile, so the check may wait for brokers.
+#[async_trait]
+pub trait FinalizationCheck: Send + Sync {
+    /// What prevents the finalization: a text for each reason, with the way to remove it. A condition that can't be
+    /// checked now is a reason too.
+    async fn objections(&self, options: FinalizeOptions) -> Vec<String>;
+}
+
+/// The refusal, if there is a check and it objects.
+pub(crate) async fn refusal_by(
+    check: Option<&dyn FinalizationCheck>,
+    options: FinalizeOptions,
+) -> Option<Finalization> {
+    let blockers: Vec<_> = check?.objections(options).await.into_iter().map(Blocker::Objection).collect();
+    (!blockers.is_empty()).then_some(Finalization::Refused(blockers))
 }
 
 /// The guards that need no look at ZooKeeper. `present` are the brokers in `/brokers/ids`, if known. `peers` are given

@@ -9,6 +9,7 @@ use metadata_core::log::MetadataLog;
 use metadata_core::projection::Projection;
 use metadata_core::store::MetadataStore;
 
+use crate::finalization::FinalizationCheck;
 use crate::propagate::BrokerChannel;
 
 /// The implementations that carry out the orders.
@@ -27,4 +28,6 @@ pub struct Ports {
     pub assigned_replicas: Arc<dyn AssignedReplicas>,
     /// The channel to brokers in ZooKeeper mode; `None` if nothing is sent to them, so that they learn of no elections.
     pub channel: Option<Arc<dyn BrokerChannel>>,
+    /// More conditions for the finalization, if the application has any.
+    pub finalization_check: Option<Arc<dyn FinalizationCheck>>,
 }

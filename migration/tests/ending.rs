@@ -6,14 +6,16 @@
 mod cluster;
 mod ports;
 
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use async_trait::async_trait;
 use broker_registry::Service;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::NodeId;
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
-use migration::finalization::{Blocker, Finalization, FinalizeOptions};
+use migration::finalization::{Blocker, Finalization, FinalizationCheck, FinalizeOptions};
 use migration::{Decision, MigrationOptions, State};
 
 use crate::cluster::{CONTROLLER, Cluster, broker, end, reach, voter};
@@ -109,6 +111,39 @@ async fn a_finalization_that_nobody_asked_for_is_announced_and_a_flag_calls_it_o
         assert_eq!(cluster.log.image().zk_migration_state(), ZkMigrationState::Migration);
         cluster.voters.send_replace(without());
     }
+    reach(&handle, |status| status.log_state == ZkMigrationState::PostMigration).await;
+    end(handle, task).await;
+}
+
+/// Objects while it is set.
+struct Objector(AtomicBool);
+
+#[async_trait]
+impl FinalizationCheck for Objector {
+    async fn objections(&self, _: FinalizeOptions) -> Vec<String> {
+        self.0.load(Ordering::SeqCst).then(|| "not yet".to_owned()).into_iter().collect()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_applications_check_holds_for_an_operator_and_for_the_removal_of_the_flags() {
+    let mut cluster = Cluster::new();
+    cluster.migrated().await;
+    let objector = Arc::new(Objector(AtomicBool::new(true)));
+    cluster.finalization_check = Some(Arc::<Objector>::clone(&objector));
+    cluster.options.migration_enable = false;
+    cluster.voters.send_replace([voter(3000, Some(false))].into());
+    let (handle, task) = cluster.start(Service::None);
+    cluster.log.elect(CONTROLLER);
+    cluster.in_step(&handle).await;
+    cluster.brokers_register().await;
+    let refusal = Finalization::Refused(vec![Blocker::Objection("not yet".to_owned())]);
+    assert_eq!(handle.finalize(FinalizeOptions::default()).await.unwrap(), refusal);
+    tokio::time::sleep(cluster.options.finalize_after * 10).await;
+    let status = handle.watch().borrow().clone();
+    assert_eq!(status.log_state, ZkMigrationState::Migration);
+    assert!(format!("{:?} {:?}", status.reason, status.warnings).contains("not yet"), "{status:?}");
+    objector.0.store(false, Ordering::SeqCst);
     reach(&handle, |status| status.log_state == ZkMigrationState::PostMigration).await;
     end(handle, task).await;
 }

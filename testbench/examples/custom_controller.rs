@@ -315,6 +315,7 @@ pub(crate) async fn run(
         broker_ids: Box::new(store.broker_ids()),
         assigned_replicas: Arc::<ZkStore>::clone(&store),
         channel: None,
+        finalization_check: None,
     };
 
     // 4. Run the migration as a task. With `Service::None`, live brokers block it, because this program can't serve

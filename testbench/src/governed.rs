@@ -121,6 +121,7 @@ impl Governed {
             broker_ids: Box::new(store.broker_ids()),
             assigned_replicas: Arc::<ZkStore>::clone(&store),
             channel: None,
+            finalization_check: None,
         };
         let options = MigrationOptions { service: Service::NoneByOperatorsWord, ..MigrationOptions::new(CLUSTER) };
         let (migration, handle) = Migration::new(ports, options);

@@ -113,6 +113,7 @@ impl Served {
             broker_ids: Box::new(Nobody),
             assigned_replicas: Arc::new(Nobody),
             channel: None,
+            finalization_check: None,
         };
         let options = MigrationOptions { migration_enable, service: Service::Served, ..MigrationOptions::new(CLUSTER) };
         let (migration, handle) = Migration::new(ports, options);

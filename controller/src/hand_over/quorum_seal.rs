@@ -28,6 +28,15 @@ const COMMITTED_WITHIN: Duration = Duration::from_secs(1);
 /// The pause between attempts to open the log again. A new leader refuses until its own first entries are committed.
 const REOPEN_PAUSE: Duration = Duration::from_millis(200);
 
+/// How to hand over.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct HandOverOptions {
+    /// Check every condition, but change nothing.
+    pub dry_run: bool,
+    /// Go on even if brokers can't be asked for their settings.
+    pub despite_brokers: bool,
+}
+
 /// The result of a hand-over, or what it would be.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HandOverReport {
@@ -47,7 +56,7 @@ pub struct HandOverReport {
 
 impl Controller {
     /// Hands the log over, or only checks whether it could. Afterwards this controller and all that it reaches stop,
-    /// and hand their directories over. With `despite_brokers` it goes on even if brokers can't be asked for their settings.
+    /// and hand their directories over.
     ///
     /// # Errors
     /// Blocked, with every reason, and nothing was changed. Failed: the hand-over was begun, and the cluster has no
@@ -55,8 +64,7 @@ impl Controller {
     pub async fn hand_over(
         &self,
         release: KafkaRelease,
-        dry_run: bool,
-        despite_brokers: bool,
+        HandOverOptions { dry_run, despite_brokers }: HandOverOptions,
     ) -> Result<HandOverReport, Failure> {
         leads(&self.log).await?;
         let (image, quorum) = (self.log.image(), self.log.quorum());
@@ -67,7 +75,9 @@ impl Controller {
             successor: self.successor.as_ref(),
             authorizer: self.rules.admin.authorizer.as_ref(),
         });
-        blockers.extend(self.setting_blockers(despite_brokers).await);
+        if let Some(settings) = &self.settings_check {
+            blockers.extend(settings.blockers(&self.log, despite_brokers).await);
+        }
         let silent_max = Duration::from_millis(SILENT_MS);
         let (there, away): (Vec<_>, Vec<_>) =
             quorum.members.iter().partition(|member| member.silent.is_some_and(|silent| silent < silent_max));
@@ -183,5 +193,37 @@ pub(crate) async fn open_again(log: std::sync::Arc<KraftLog>, data_dir: std::pat
     let forgotten = tokio::task::spawn_blocking(move || HandedOver::forget(&data_dir)).await;
     if let Ok(Err(failure)) = forgotten {
         tracing::warn!(%failure, "the note of the undone hand-over could not be removed");
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use std::sync::Arc;
+
+    use metadata_core::metadata_version::MetadataVersion;
+    use store_kraft::KraftLogOptions;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn undoing_a_hand_over_does_not_undo_a_rollback() {
+        let folder = tempfile::tempdir().unwrap();
+        KraftLog::format(folder.path(), NodeId(1), "c", MetadataVersion::V3_9_IV0).unwrap();
+        let log = Arc::new(KraftLog::open(KraftLogOptions::new(folder.path(), NodeId(1), "c")).await.unwrap());
+        let seal = async |seal| {
+            log.set_seal(Some(seal)).await.unwrap();
+            while log.seal() != Some(seal) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        for rollback in [QuorumSeal::RollbackBegun, QuorumSeal::RolledBack] {
+            seal(rollback).await;
+            timeout(3 * REOPEN_PAUSE, open_again(Arc::clone(&log), folder.path().to_owned())).await.unwrap_err();
+            assert_eq!(log.seal(), Some(rollback));
+        }
+        seal(QuorumSeal::HandedOver).await;
+        open_again(Arc::clone(&log), folder.path().to_owned()).await;
+        assert!(!log.is_sealed());
     }
 }

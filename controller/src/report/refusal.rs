@@ -137,6 +137,7 @@ mod tests {
             broker_ids: Box::new(Nobody),
             assigned_replicas: Arc::new(Nobody),
             channel: None,
+            finalization_check: None,
         };
         let (_, handle) = Migration::new(ports, MigrationOptions::new("c"));
         handle.watch().borrow().clone()

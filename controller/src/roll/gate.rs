@@ -17,6 +17,7 @@ use migration::State;
 use tokio::time::Instant;
 
 use super::downtime::DOWN_AFTER;
+use super::restarts::Retention;
 use super::{BeforeRestart, RollQuestion, RollReport};
 use crate::failure::{Failure, blocking};
 use crate::hand_over::KAFKA_PROPERTIES;
@@ -25,6 +26,8 @@ use crate::quorum::lead;
 use crate::report::ids;
 use crate::report::refusal::reasons_of;
 use crate::takeover::Standing;
+
+const RETENTION_UNKNOWN: &str = "it is not known whether a restarted broker still has its messages";
 
 impl Controller {
     /// How far the roll of the brokers into KRaft mode is.
@@ -60,12 +63,6 @@ impl Controller {
             restarts.accept_loss(&image).await;
         }
         Ok(report.answering(restarts.answering(&image).await).retaining(restarts.compare_end_offsets(&image).await))
-    }
-
-    /// Checks that no restart has lost messages, whether or not an operator has waited for it.
-    pub(crate) async fn check_nothing_lost(&self) -> Result<(), Failure> {
-        let Some(restarts) = &self.restarts else { return Ok(()) };
-        RollReport::default().retaining(restarts.compare_end_offsets(&self.log.image()).await).check_nothing_lost()
     }
 
     /// Looks at a broker that is about to be restarted, and remembers how its listeners answer, and its end offsets.
@@ -107,6 +104,22 @@ fn never_compared(id: i32) -> String {
     )
 }
 
+impl Retention {
+    /// Why the migration can't end: a restart has lost messages, or may have. With `despite_brokers` no broker needs to
+    /// answer now.
+    pub(crate) fn objection(self, despite_brokers: bool) -> Option<String> {
+        let pending: Vec<_> = self.compared.iter().filter_map(|it| it.pending.clone()).collect();
+        let failure = match RollReport::default().retaining(self).check_nothing_lost() {
+            Err(failure) => failure,
+            Ok(()) if pending.is_empty() || despite_brokers => return None,
+            Ok(()) => Failure::blocked(RETENTION_UNKNOWN)
+                .whys(pending)
+                .next("`zk2kraft wait --broker ID` returns once it has; to go on without, run `next --despite-loss`"),
+        };
+        Some(format!("{}: {}\n{}", failure.what(), failure.reasons().join("; "), failure.steps().join("\n")))
+    }
+}
+
 impl RollReport {
     /// Adds the brokers whose topic ids were never compared. That only matters while they have replicas.
     fn with_uncompared(self, image: &MetadataImage, brokers: &BTreeSet<i32>) -> Self {
@@ -126,7 +139,7 @@ impl RollReport {
             return Ok(());
         }
         if self.lost.is_empty() {
-            return Err(Failure::blocked("it is not known whether a restarted broker still has its messages")
+            return Err(Failure::blocked(RETENTION_UNKNOWN)
                 .whys(self.unmeasured.iter().map(|id| {
                     format!(
                         "broker {id} has partitions without another in-sync replica, and the active controller has \
@@ -219,6 +232,7 @@ impl RollReport {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::roll::end_offsets::Comparison;
     use crate::roll::testkit::{broker, image, partition};
 
     const BY: &str = "one@ops";
@@ -281,6 +295,28 @@ mod tests {
         let roll = RollReport { permitted: [(1, BY.to_owned())].into(), ..report(&[1, 2], &[1, 2], &[], &[2]) };
         let permitted = |at_once, by| roll.check_permit(&[2], at_once, by).is_ok();
         assert_eq!([permitted(1, BY), permitted(2, BY), permitted(1, "two@ops")], [false, true, true]);
+    }
+
+    #[test]
+    fn no_finalization_with_messages_missing_a_broker_that_was_never_measured_or_one_that_has_not_answered() {
+        let text = |is_so: bool, text: &str| is_so.then(|| text.to_owned());
+        // Lost, not answered, and never measured; the objection without and with --despite-brokers.
+        for (found, expected) in [
+            ([false, false, false], [None, None]),
+            ([true, false, false], [Some("has lost t-0"); 2]),
+            ([false, true, false], [Some("has not shown t-1"), None]),
+            ([false, false, true], [Some("broker 3 has partitions"); 2]),
+        ] {
+            for (despite_brokers, expected) in [false, true].into_iter().zip(expected) {
+                let comparison =
+                    Comparison { loss: text(found[0], "has lost t-0"), pending: text(found[1], "has not shown t-1") };
+                let retention =
+                    Retention { compared: vec![comparison], unmeasured: found[2].then_some(3).into_iter().collect() };
+                let objection = retention.objection(despite_brokers);
+                assert_eq!(objection.is_some(), expected.is_some(), "{found:?}: {objection:?}");
+                assert!(objection.zip(expected).is_none_or(|(text, part)| text.contains(part)), "{found:?}");
+            }
+        }
     }
 
     #[test]

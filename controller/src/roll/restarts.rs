@@ -91,7 +91,7 @@ pub(crate) struct Answering {
 
 /// Whether restarted brokers still have the messages that only they had.
 #[derive(Default)]
-pub(super) struct Retention {
+pub(crate) struct Retention {
     /// The result for each broker that can be compared.
     pub(super) compared: Vec<Comparison>,
     /// Brokers in KRaft mode with such partitions whose end offsets this controller does not know from before.
@@ -142,16 +142,20 @@ impl Restarts {
         loop {
             let (image, began) = (log.image(), Instant::now());
             let running = in_dual_write(&image).filter(|(_, broker)| !broker.fenced);
-            let running: Vec<_> = running.map(|(id, broker)| (id, broker.incarnation_id)).collect();
+            let mut running: Vec<_> = running.map(|(id, broker)| (id, broker.incarnation_id)).collect();
             rounds.retain(|run, _| running.contains(run));
+            // For a broker in KRaft mode it is too late, but one without an entry gets an empty one while it needs none.
+            let known: BTreeSet<NodeId> = self.end_offsets.all().await.keys().copied().collect();
+            running.retain(|(id, _)| back(&image, *id).is_none() || !known.contains(id));
             let mut sole = if running.is_empty() { BTreeMap::new() } else { sole_replicas(&image) };
             for run @ (id, _) in running {
                 let Some(mut epochs) = sole.remove(&id) else {
-                    self.end_offsets.update(id, |_| {}).await;
+                    if !known.contains(&id) {
+                        self.end_offsets.update(id, |_| {}).await;
+                    }
                     continue;
                 };
                 let (due, has_failed) = rounds.entry(run).or_insert((began, false));
-                // For a broker in KRaft mode it is too late.
                 if back(&image, id).is_some() || *has_failed && began < *due {
                     continue;
                 }
@@ -205,7 +209,7 @@ impl Restarts {
 
     /// Compares the end offsets of restarted brokers with those from before, of each until it has shown that it has
     /// everything.
-    pub(super) async fn compare_end_offsets(&self, image: &MetadataImage) -> Retention {
+    pub(crate) async fn compare_end_offsets(&self, image: &MetadataImage) -> Retention {
         let (restarted, unmeasured) = {
             let known = self.end_offsets.all().await;
             let restarted =

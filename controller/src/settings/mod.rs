@@ -94,6 +94,20 @@ impl SettingsCheck {
             .map_err(|failure| failure.next("start it again with the corrected file"))
     }
 
+    /// Asks every running broker, and returns what keeps a migration from ending: settings that differ between them and
+    /// the controllers, or that could not be compared. With `despite_brokers` no broker needs to answer.
+    pub(crate) async fn blockers(&self, log: &KraftLog, despite_brokers: bool) -> Vec<String> {
+        let image = log.image();
+        let mut found = self.compare(&image, true).await;
+        found.extend(none_to_compare_with(&image));
+        found.retain(|it| it.severity == Severity::Blocker || (it.code == Code::BrokerNotAsked && !despite_brokers));
+        let mut blockers = [sentences(&found), odd_controllers(log)].concat();
+        if found.iter().any(|it| it.code != Code::BrokerNotAsked) {
+            blockers.push("after a change of their file, restart the controllers one by one".to_owned());
+        }
+        blockers
+    }
+
     /// Keeps comparing while this controller leads. Runs until it is dropped.
     pub(crate) async fn watch(self: Arc<Self>, log: Arc<KraftLog>) {
         loop {
@@ -209,29 +223,18 @@ impl Controller {
         found.retain(|it| it.severity == Severity::Blocker);
         refuse(&found, REFUSED)
             .map_err(|failure| failure.next("restart the controllers, then run the same command again"))?;
-        let others = self.controllers_with_other_settings();
+        let others = odd_controllers(&self.log);
         if !others.is_empty() {
             return Err(Failure::blocked(REFUSED).whys(others).next("restart those, then run the same command again"));
         }
         Ok(())
     }
 
-    /// Asks every running broker, and returns what keeps a migration from ending: settings that differ between them and
-    /// the controllers, or that could not be compared. With `despite_brokers` no broker needs to answer.
-    pub(crate) async fn setting_blockers(&self, despite_brokers: bool) -> Vec<String> {
-        let Some(check) = &self.settings_check else { return Vec::new() };
-        let image = self.log.image();
-        let mut found = check.compare(&image, true).await;
-        found.extend(none_to_compare_with(&image));
-        found.retain(|it| it.severity == Severity::Blocker || (it.code == Code::BrokerNotAsked && !despite_brokers));
-        [sentences(&found), self.controllers_with_other_settings()].concat()
-    }
-
     /// The differences that the last comparison found, without asking any broker.
     pub(crate) fn setting_differences(&self) -> Vec<String> {
         let mut found = self.settings_check.as_ref().map(|check| check.found().clone()).unwrap_or_default();
         found.retain(|finding| finding.severity == Severity::Blocker);
-        [sentences(&found), self.controllers_with_other_settings()].concat()
+        [sentences(&found), odd_controllers(&self.log)].concat()
     }
 
     /// These warnings, and the differences that they don't name yet: the driver reports other controllers too, but only
@@ -242,16 +245,16 @@ impl Controller {
         warnings.extend(differences);
         warnings
     }
+}
 
-    /// A follower compares itself only with the leader, so that one odd controller does not make all look unhealthy.
-    fn controllers_with_other_settings(&self) -> Vec<String> {
-        let quorum = self.log.quorum();
-        let is_relevant =
-            |id| quorum.leader.is_some_and(|leader| [leader, quorum.own].contains(&id) || leader == quorum.own);
-        let members = quorum.members.iter().filter(|member| is_relevant(member.id));
-        let announced = members.map(|member| (member.id, member.announcement.clone())).collect();
-        controllers_with_other_settings(&announced, quorum.own).iter().map(ToString::to_string).collect()
-    }
+/// A follower compares itself only with the leader, so that one odd controller does not make all look unhealthy.
+fn odd_controllers(log: &KraftLog) -> Vec<String> {
+    let quorum = log.quorum();
+    let is_relevant =
+        |id| quorum.leader.is_some_and(|leader| [leader, quorum.own].contains(&id) || leader == quorum.own);
+    let members = quorum.members.iter().filter(|member| is_relevant(member.id));
+    let announced = members.map(|member| (member.id, member.announcement.clone())).collect();
+    controllers_with_other_settings(&announced, quorum.own).iter().map(ToString::to_string).collect()
 }
 
 #[cfg(test)]

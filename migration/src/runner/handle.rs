@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::registry::Registry;
 use crate::driver::State;
 use crate::dual_write::{HoldRequest, SettingsTurn, TurnRequest};
-use crate::finalization::{Finalization, FinalizeOptions, not_dual_writing};
+use crate::finalization::{Finalization, FinalizationCheck, FinalizeOptions, not_dual_writing, refusal_by};
 use crate::status::Status;
 
 /// The arguments of [`MigrationHandle::go`].
@@ -53,6 +53,7 @@ pub struct MigrationHandle {
     pub(super) stop: Arc<watch::Sender<bool>>,
     pub(super) registry: Registry,
     pub(super) log: Arc<dyn MetadataLog>,
+    pub(super) finalization_check: Option<Arc<dyn FinalizationCheck>>,
     /// Whether a full sync was requested.
     pub(super) mends: Arc<watch::Sender<bool>>,
     /// See [`Self::leaders_are_elected`].
@@ -207,6 +208,9 @@ impl MigrationHandle {
         let state = self.status.borrow().state;
         if state != State::DualWrite {
             return Err(not_dual_writing(state));
+        }
+        if let Some(refusal) = refusal_by(self.finalization_check.as_deref(), options).await {
+            return Ok(refusal);
         }
         let (answer, answered) = oneshot::channel();
         let asked = self.words.send(Word::Finalize(options, answer)).await;

@@ -40,7 +40,7 @@ use self::watched::{Voters, Watched, next_brokers, next_voters};
 use crate::authority::Authority;
 use crate::driver::{Answer, Decision, Driver, Effect, Event, MarkerFinding, Order, PeerFlags, State, TakeoverPermit};
 use crate::dual_write::{Acknowledged, DualWriteProgress, FinalizeRequest, Request};
-use crate::finalization::{Finalization, FinalizeOptions, blockers, not_dual_writing};
+use crate::finalization::{Finalization, FinalizationCheck, FinalizeOptions, blockers, not_dual_writing, refusal_by};
 use crate::ports::Ports;
 use crate::resignation::should_resign;
 use crate::status::{Reasons, Status, Waiting};
@@ -62,7 +62,8 @@ struct Deadline {
 /// A request to finalize that comes from the driver itself, until it is answered.
 struct Finalizing {
     epoch: Option<KRaftLeaderEpoch>,
-    answer: oneshot::Receiver<Result<Finalization>>,
+    /// `None` if the dual writer has dropped the request.
+    answer: BoxFuture<'static, Option<Result<Finalization>>>,
 }
 
 /// Why the migration is to be finalized.
@@ -89,6 +90,7 @@ pub struct Migration {
     zookeeper_at: Option<Position>,
     sync: Option<metadata_core::store::SyncReport>,
     to_writer: Option<mpsc::Sender<Request>>,
+    finalization_check: Option<Arc<dyn FinalizationCheck>>,
     finalizing: Option<Finalizing>,
     /// Since when ZooKeeper has not been reached.
     out_of_reach_since: Option<Instant>,
@@ -133,6 +135,7 @@ impl Migration {
             stop: Arc::new(stop_sender),
             registry: registry.clone(),
             log: Arc::clone(&ports.log),
+            finalization_check: ports.finalization_check.clone(),
             mends: Arc::default(),
             elected: Arc::default(),
         };
@@ -181,6 +184,7 @@ impl Migration {
             zookeeper_at: None,
             sync: None,
             to_writer: None,
+            finalization_check: ports.finalization_check,
             finalizing: None,
             retry: None,
             finalizes: None,
@@ -566,9 +570,17 @@ impl Migration {
     }
 
     fn ask_to_finalize(&self, epoch: Option<KRaftLeaderEpoch>) -> Option<Finalizing> {
-        let (sender, answer) = oneshot::channel();
-        self.pass_on(self.finalize_request(FinalizeOptions::default(), AskedBy::Flags, sender)?);
-        Some(Finalizing { epoch, answer })
+        let (options, (sender, answered)) = (FinalizeOptions::default(), oneshot::channel());
+        let request = self.finalize_request(options, AskedBy::Flags, sender)?;
+        let (check, writer) = (self.finalization_check.clone(), self.to_writer.clone());
+        let answer = async move {
+            if let Some(refusal) = refusal_by(check.as_deref(), options).await {
+                return Some(Ok(refusal));
+            }
+            writer?.try_send(request).ok()?;
+            answered.await.ok()
+        };
+        Some(Finalizing { epoch, answer: Box::pin(answer) })
     }
 
     /// The request, with guards that look at the state at the time of the check.
@@ -725,14 +737,14 @@ async fn answered(under_way: &mut Option<UnderWay>) -> (Option<KRaftLeaderEpoch>
 async fn finalization_answered(finalizing: &mut Option<Finalizing>) -> (Option<KRaftLeaderEpoch>, Option<Event>) {
     let Some(Finalizing { epoch, answer }) = finalizing else { return std::future::pending().await };
     let event = match answer.await {
-        Ok(Ok(Finalization::Refused(blockers))) => {
+        Some(Ok(Finalization::Refused(blockers))) => {
             Some(Event::FinalizationRefused(blockers.iter().map(ToString::to_string).collect()))
         }
-        Ok(Err(error)) => Some(Event::FinalizationRefused(vec![crate::failure::chain(&error)])),
+        Some(Err(error)) => Some(Event::FinalizationRefused(vec![crate::failure::chain(&error)])),
         // The request was dropped. If the dual writer had ended, its final result would have come first, so its channel
         // was full.
-        Err(_) => Some(Event::FinalizationRefused(vec!["dual-write has too many other requests now".to_owned()])),
-        Ok(Ok(Finalization::Done(_) | Finalization::Possible { .. })) => None,
+        None => Some(Event::FinalizationRefused(vec!["dual-write has too many other requests now".to_owned()])),
+        Some(Ok(Finalization::Done(_) | Finalization::Possible { .. })) => None,
     };
     (*epoch, event)
 }

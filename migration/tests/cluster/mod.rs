@@ -19,6 +19,7 @@ use metadata_core::log::{Append, MetadataLog};
 use metadata_core::metadata_version::MetadataVersionRange;
 use metadata_core::record::{RegisterBrokerRecord, VersionedRecord};
 use metadata_core::store::Txn;
+use migration::finalization::FinalizationCheck;
 use migration::propagate::{BrokerChannel, BrokerRequest, Enqueued, Receiver};
 use migration::{Migration, MigrationHandle, MigrationOptions, Ports, State};
 use tokio::sync::watch;
@@ -93,6 +94,7 @@ pub(crate) struct Cluster {
     pub(crate) calls: Arc<Calls>,
     /// The channel to brokers in ZooKeeper mode, if there is one.
     pub(crate) channel: Option<Arc<Channel>>,
+    pub(crate) finalization_check: Option<Arc<dyn FinalizationCheck>>,
 }
 
 /// A channel to brokers that take what they are sent, except for those with a problem.
@@ -154,6 +156,7 @@ impl Cluster {
             brokers: watch::Sender::new(Ok(BTreeMap::new())),
             calls: Calls::new(),
             channel: None,
+            finalization_check: None,
         }
     }
 
@@ -175,6 +178,7 @@ impl Cluster {
             broker_ids: Box::new(Brokers(broker_ids)),
             assigned_replicas: Arc::new(NoReplicas),
             channel: self.channel.clone().map(|channel| channel as Arc<dyn BrokerChannel>),
+            finalization_check: self.finalization_check.clone(),
         };
         let (migration, handle) = Migration::new(ports, MigrationOptions { service, ..self.options.clone() });
         (handle, tokio::spawn(migration.run()))

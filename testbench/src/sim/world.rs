@@ -232,6 +232,7 @@ impl World {
             broker_ids: Box::new(ZkBrokerIds::new(Arc::new(connector()))),
             assigned_replicas: store,
             channel: None,
+            finalization_check: None,
         };
         let options = MigrationOptions {
             service: self.brokers.service(self.log.state()),

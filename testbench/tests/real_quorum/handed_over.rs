@@ -1,8 +1,8 @@
 //! The log is handed over to Apache Kafka's controllers, and taken back.
 
-use controller::Ending;
 use controller::failure::Exit;
 use controller::hand_over::{HandedOver, KafkaRelease};
+use controller::{Ending, HandOverOptions};
 use metadata_core::id::NodeId;
 use zk2kraft::cli::{BrokersArgs, ZooKeeperArgs};
 
@@ -28,7 +28,7 @@ async fn finalized(number: u64) -> (Trio, NodeId) {
         start(&mut trio, id).await;
     }
     let leader = trio.leader().await;
-    let early = trio.of(leader).hand_over(KafkaRelease::V3_9, false, false).await.unwrap_err();
+    let early = trio.of(leader).hand_over(KafkaRelease::V3_9, HandOverOptions::default()).await.unwrap_err();
     assert_eq!(early.exit(), Exit::Blocked);
     assert!(early.to_string().contains("run `finalize` first"), "{early}");
     trio.of(leader).finalize(true).await.unwrap();
@@ -39,12 +39,16 @@ async fn finalized(number: u64) -> (Trio, NodeId) {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_controller_has_all_of_the_log_when_it_is_handed_over_and_can_take_it_back() {
     let (trio, leader) = finalized(441).await;
-    let looked = trio.of(leader).hand_over(KafkaRelease::V3_9, true, false).await.unwrap();
+    let looked = trio
+        .of(leader)
+        .hand_over(KafkaRelease::V3_9, HandOverOptions { dry_run: true, despite_brokers: false })
+        .await
+        .unwrap();
     assert!(looked.dry_run && looked.left_behind.is_empty());
     trio.make(leader, "after the look").await.unwrap_err();
     trio.make(leader, "after-the-look").await.unwrap();
 
-    let done = trio.of(leader).hand_over(KafkaRelease::V3_9, false, false).await.unwrap();
+    let done = trio.of(leader).hand_over(KafkaRelease::V3_9, HandOverOptions::default()).await.unwrap();
     assert_eq!((&done.complete[..], done.left_behind.len()), (&IDS.map(|id| id.0)[..], 0));
     trio.make(leader, "too-late").await.unwrap_err();
     all_end(&trio, &IDS).await;
@@ -62,7 +66,7 @@ async fn every_controller_has_all_of_the_log_when_it_is_handed_over_and_can_take
     // A majority is enough to continue.
     let leader = acts_again(&trio, &IDS[..2]).await;
     trio.refused(IDS[2]).await;
-    trio.of(leader).hand_over(KafkaRelease::V3_9, false, false).await.unwrap();
+    trio.of(leader).hand_over(KafkaRelease::V3_9, HandOverOptions::default()).await.unwrap();
     all_end(&trio, &IDS[..2]).await;
 }
 
@@ -95,7 +99,7 @@ async fn a_controller_out_of_reach_is_left_behind_and_is_one_of_them_again_once_
     let away = IDS.into_iter().find(|id| *id != leader).unwrap();
     trio.cut(away, From::Peers);
     trio.make(leader, "without-it").await.unwrap();
-    let done = trio.of(leader).hand_over("4.0".parse().unwrap(), false, false).await.unwrap();
+    let done = trio.of(leader).hand_over("4.0".parse().unwrap(), HandOverOptions::default()).await.unwrap();
     assert_eq!(done.left_behind, [away.0]);
     let there: Vec<NodeId> = IDS.into_iter().filter(|id| *id != away).collect();
     assert_eq!(done.complete, there.iter().map(|id| id.0).collect::<Vec<_>>());
@@ -123,7 +127,7 @@ async fn a_controller_out_of_reach_is_left_behind_and_is_one_of_them_again_once_
     trio.make(leader, "after-its-restart").await.unwrap();
     let end = trio.of(leader).status().await.log_end_offset;
     trio.until(follower, "it is back", |status| status.log_end_offset >= end).await;
-    let again = trio.of(leader).hand_over(KafkaRelease::V3_9, false, false).await.unwrap();
+    let again = trio.of(leader).hand_over(KafkaRelease::V3_9, HandOverOptions::default()).await.unwrap();
     assert!(again.left_behind.is_empty(), "{again:?}");
     all_end(&trio, &IDS).await;
 }

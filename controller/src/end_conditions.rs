@@ -1,0 +1,55 @@
+//! What must be so before the migration ends, beyond the guards of `migration::finalization`.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use metadata_core::image::MetadataImage;
+use metadata_core::log::MetadataLog as _;
+use migration::finalization::{FinalizationCheck, FinalizeOptions};
+use store_kraft::KraftLog;
+
+use crate::roll::Restarts;
+use crate::settings::SettingsCheck;
+
+/// The controllers have the brokers' settings, and every restarted broker has shown that it still has its messages.
+pub(crate) struct EndConditions {
+    pub(crate) log: Arc<KraftLog>,
+    /// `None` if this controller serves no brokers.
+    pub(crate) brokers: Option<(Arc<SettingsCheck>, Arc<Restarts>)>,
+}
+
+#[async_trait]
+impl FinalizationCheck for EndConditions {
+    async fn objections(&self, FinalizeOptions { despite_brokers, .. }: FinalizeOptions) -> Vec<String> {
+        let image = self.log.image();
+        let Some((settings, restarts)) = &self.brokers else {
+            return cannot_ask(&image).filter(|_| !despite_brokers).into_iter().collect();
+        };
+        let mut objections = settings.blockers(&self.log, despite_brokers).await;
+        objections.extend(restarts.compare_end_offsets(&image).await.objection(despite_brokers));
+        objections
+    }
+}
+
+/// The objection of a controller that serves no brokers, if brokers have run in KRaft mode with another one.
+fn cannot_ask(image: &MetadataImage) -> Option<String> {
+    image.cluster().brokers().any(|(_, broker)| !broker.is_migrating_zk_broker).then(|| {
+        "this controller serves no brokers, so it can't compare their settings and end offsets: start the controllers \
+         as they ran while the brokers were restarted"
+            .to_owned()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::roll::testkit::{broker, image};
+
+    #[test]
+    fn a_controller_that_serves_no_brokers_does_not_vouch_for_those_in_kraft_mode() {
+        for (in_zookeeper_mode, objects) in [(&[][..], false), (&[true], false), (&[true, false], true)] {
+            let brokers = (1..).zip(in_zookeeper_mode).map(|(id, is_old)| broker(id, *is_old, false));
+            assert_eq!(cannot_ask(&image(brokers)).is_some(), objects, "{in_zookeeper_mode:?}");
+        }
+    }
+}
