@@ -369,7 +369,7 @@ impl Controller {
             settings_check.clone().map(|check| log.attend("comparing settings", check.watch(Arc::clone(&log))));
         let serving = match brokers {
             Some(brokers) => {
-                let ordered = Arc::clone(&log);
+                let (ordered, compared) = (Arc::clone(&log), Arc::clone(&log));
                 let options = ServeOptions {
                     node_id: data_dir.node_id,
                     cluster_id: data_dir.cluster_id.clone(),
@@ -383,6 +383,9 @@ impl Controller {
                     deliveries,
                     left_out: Arc::new(move || {
                         Standing::of(&ordered).map(|it| it.left_alone(&ordered.image())).unwrap_or_default()
+                    }),
+                    uncompared: Arc::new(move || {
+                        Standing::of(&compared).into_iter().flat_map(|it| it.uncompared).map(NodeId).collect()
                     }),
                 };
                 let observed = Arc::<KraftLog>::clone(&log);

@@ -122,6 +122,13 @@ pub enum RegistrationRefusal {
         /// The levels that it supports.
         supported: Option<FeatureRange>,
     },
+    /// It comes in KRaft mode for the first time, has replicas, and the embedding controller has never compared its topic
+    /// ids with the log's.
+    TopicIdsNotCompared,
+    /// It comes in KRaft mode for the first time, and has a metadata log that it can't have got from this quorum.
+    LogOfAnotherAttempt,
+    /// It comes in KRaft mode for the first time, and has not shown yet whether it has a metadata log.
+    LogNotAskedFor,
     /// The embedding controller does not allow it to act for the cluster.
     NotAllowed {
         /// The principal that it authenticates as, as Kafka writes it: `User:name`.
@@ -139,7 +146,10 @@ impl RegistrationRefusal {
             Self::MigrationDisabled
             | Self::MetadataVersionTooOld(_)
             | Self::NoMigration(_)
-            | Self::NotBeforeTheCopy => ResponseError::BrokerIdNotRegistered,
+            | Self::NotBeforeTheCopy
+            | Self::TopicIdsNotCompared
+            | Self::LogOfAnotherAttempt
+            | Self::LogNotAskedFor => ResponseError::BrokerIdNotRegistered,
             Self::HasAControllersId
             | Self::NoInterBrokerListener { .. }
             | Self::NoLogDirectory
@@ -184,6 +194,15 @@ impl fmt::Display for RegistrationRefusal {
             Self::NotBeforeTheCopy => f.write_str(
                 "is in KRaft mode, but the metadata has not been copied yet: start it in ZooKeeper mode until then",
             ),
+            Self::TopicIdsNotCompared => f.write_str(
+                "is in KRaft mode, where it would set aside every replica with another topic id than the log's, and its \
+                 ids were never compared, or differ: start it in ZooKeeper mode first",
+            ),
+            Self::LogOfAnotherAttempt => f.write_str(
+                "has a metadata log from an earlier attempt, and would set aside the replicas that it lacks: stop the \
+                 broker, delete __cluster_metadata-0 in its log directory, and start it again",
+            ),
+            Self::LogNotAskedFor => f.write_str("has not asked for the metadata log yet: it will retry"),
             Self::NoInterBrokerListener { wanted } => write!(
                 f,
                 "has no listener {wanted}, which the controllers need to reach it: set --inter-broker-listener to one that every broker has"

@@ -25,7 +25,7 @@ use migration::gate::WriteClass;
 use tokio::time::Instant;
 
 use super::admin::fresh_id;
-use super::{AmongBrokers, LeftOutBrokers};
+use super::{AmongBrokers, CurrentBrokers};
 use crate::channel::{BrokerConnection, Deliveries};
 use crate::convert::node;
 use crate::decide::elections::ClusterFitness;
@@ -134,7 +134,7 @@ pub(super) struct Acquainting<'a> {
     pub(super) among: &'a AmongBrokers,
     pub(super) deliveries: &'a Deliveries,
     pub(super) heard: &'a Acquaintances,
-    pub(super) left_out: &'a LeftOutBrokers,
+    pub(super) left_out: &'a CurrentBrokers,
 }
 
 /// The brokers in ZooKeeper mode without migration settings that get requests from this controller, and their

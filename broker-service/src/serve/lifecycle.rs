@@ -18,6 +18,7 @@ use migration::MigrationHandle;
 use migration::gate::WriteClass;
 use tokio::time::{Instant, timeout};
 
+use super::admission::Admission;
 use crate::convert::{from_kafka, node, topic_name};
 use crate::decide::shut_down::{led_by, shut_down};
 use crate::decide::unregister::unregister;
@@ -44,13 +45,19 @@ pub(super) struct Lifecycle {
     log: Arc<dyn MetadataLog>,
     migration: MigrationHandle,
     writer: MetadataWriter,
+    admission: Arc<Admission>,
     /// When each broker was last heard, while this controller has been leading.
     heard: Mutex<BTreeMap<NodeId, Instant>>,
 }
 
 impl Lifecycle {
-    pub(super) fn new(log: Arc<dyn MetadataLog>, migration: MigrationHandle, writer: MetadataWriter) -> Self {
-        Self { log, migration, writer, heard: Mutex::default() }
+    pub(super) fn new(
+        log: Arc<dyn MetadataLog>,
+        migration: MigrationHandle,
+        writer: MetadataWriter,
+        admission: Arc<Admission>,
+    ) -> Self {
+        Self { log, migration, writer, admission, heard: Mutex::default() }
     }
 
     pub(super) async fn register(&self, request: &BrokerRegistrationRequest) -> BrokerRegistrationResponse {
@@ -65,7 +72,11 @@ impl Lifecycle {
         self.writer.leads().await.map_err(KafkaError::code)?;
         let request = asked(request).map_err(KafkaError::code)?;
         let (id, incarnation_id) = (request.id, request.incarnation_id);
-        if let Err(refusal) = self.migration.broker_registers(request) {
+        let admitted = match request.is_migrating_zk_broker {
+            true => Ok(()),
+            false => self.admission.check_kraft_mode(&self.log.image(), id),
+        };
+        if let Err(refusal) = admitted.and_then(|()| self.migration.broker_registers(request)) {
             tracing::warn!(broker = %id, %refusal, "a broker's registration was refused");
             return Err(refusal.error().code());
         }
@@ -184,6 +195,7 @@ impl Lifecycle {
     }
 
     fn hear(&self, id: NodeId) {
+        self.admission.note_heard(id);
         self.heard.lock().unwrap_or_else(PoisonError::into_inner).insert(id, Instant::now());
     }
 

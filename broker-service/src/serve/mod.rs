@@ -2,6 +2,7 @@
 
 mod acquaint;
 mod admin;
+mod admission;
 mod failed;
 mod features;
 mod lifecycle;
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
-use broker_registry::watched_czxid;
+use broker_registry::{RegistrationRefusal, watched_czxid};
 use kafka_protocol::messages::{DescribeQuorumResponse, EnvelopeRequest, EnvelopeResponse};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{BrokerEpoch, NodeId, TimestampMs};
@@ -33,6 +34,7 @@ pub(crate) use self::failed::failed;
 
 use self::acquaint::{Acquaintances, Acquainting, Question, delete_topics_of_prompts};
 use self::admin::Admin;
+use self::admission::Admission;
 use self::features::api_versions;
 use self::lifecycle::Lifecycle;
 use self::neighbours::RegisteredBrokers;
@@ -63,9 +65,8 @@ pub struct AdvertisedListener {
 /// The addresses of all controllers, as in the brokers' `controller.quorum.voters`.
 pub type Advertised = BTreeMap<NodeId, AdvertisedListener>;
 
-/// Returns the brokers that the operator has left out of the takeover at present. They are served, but not made to
-/// prove that they work with this controller.
-pub type LeftOutBrokers = Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>;
+/// Returns a set of brokers that changes while the controller runs.
+pub type CurrentBrokers = Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>;
 
 /// The options for serving brokers.
 #[derive(Clone)]
@@ -90,8 +91,12 @@ pub struct ServeOptions {
     pub among_brokers: Option<AmongBrokers>,
     /// What brokers in ZooKeeper mode have accepted, as shown by the migration's channel.
     pub deliveries: Deliveries,
-    /// The brokers that need not prove anything.
-    pub left_out: LeftOutBrokers,
+    /// The brokers that the operator has left out of the takeover. They are served, but not made to prove that they work
+    /// with this controller.
+    pub left_out: CurrentBrokers,
+    /// The brokers whose topic ids were never compared with the log's. While they have replicas, they are not registered
+    /// in KRaft mode.
+    pub uncompared: CurrentBrokers,
 }
 
 /// How a controller acts as one of the brokers.
@@ -137,6 +142,7 @@ pub const BROKER_SESSION_DEFAULT: Duration = Duration::from_secs(9);
 pub struct BrokerService {
     log: Arc<dyn MetadataLog>,
     options: ServeOptions,
+    admission: Arc<Admission>,
     observing: Observing,
     lifecycle: Lifecycle,
     partitions: Partitions,
@@ -155,11 +161,12 @@ impl BrokerService {
         writer: MetadataWriter,
         options: ServeOptions,
     ) -> Self {
-        let observing = Observing::new(Arc::clone(&log), &options);
+        let admission = Arc::new(Admission::new(Arc::clone(&options.uncompared)));
+        let observing = Observing::new(Arc::clone(&log), Arc::clone(&admission), &options);
         let log: Arc<dyn MetadataLog> = log;
         Self {
             observing,
-            lifecycle: Lifecycle::new(Arc::clone(&log), migration.clone(), writer.clone()),
+            lifecycle: Lifecycle::new(Arc::clone(&log), migration.clone(), writer.clone(), Arc::clone(&admission)),
             partitions: Partitions::new(
                 Arc::clone(&log),
                 migration.clone(),
@@ -170,6 +177,7 @@ impl BrokerService {
             migration,
             writer,
             acquaintances: Acquaintances::default(),
+            admission,
             log,
             options,
         }
@@ -202,6 +210,12 @@ impl BrokerService {
     /// fails they stay, empty, until the next takeover.
     pub async fn abandon_proof(&self) {
         delete_topics_of_prompts(self.log.as_ref(), &self.writer, &BTreeSet::new()).await;
+    }
+
+    /// The brokers that this controller has kept out of KRaft mode in the last minutes, because they would set replicas
+    /// aside.
+    pub fn turned_away(&self) -> BTreeMap<NodeId, RegistrationRefusal> {
+        self.admission.refusals()
     }
 
     /// What each live broker in ZooKeeper mode has proved to this controller, which must be the leader, because others
@@ -244,7 +258,7 @@ impl BrokerService {
             Request::ApiVersions(_) => {
                 Response::ApiVersions(api_versions(&self.log.image(), self.options.migration_enable, version))
             }
-            Request::Fetch(it) => Response::Fetch(observing.fetch(it, version).await),
+            Request::Fetch(it) => Response::Fetch(observing.fetch(it, version, caller.address).await),
             Request::FetchSnapshot(it) => Response::FetchSnapshot(observing.fetch_snapshot(it).await),
             Request::DescribeQuorum(it) => Response::DescribeQuorum(observing.describe_quorum(it, version).await),
             Request::DescribeCluster(it) => {

@@ -13,8 +13,11 @@
 //! - The first snapshot of a broker covers the log up to its end at the time when the broker began. Its end counts as
 //!   a high watermark whatever any response contains, and the topic of every replica on the broker's disks was in the
 //!   log by then.
+//!
+//! For the same reason a broker gets nothing during a migration until it is registered: [`super::admission`].
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -31,8 +34,9 @@ use metadata_core::log::LeaderAndEpoch;
 use metadata_core::uuid::Uuid;
 use store_kraft::fetch::{Fetched, FollowerEnd, ObservedLog, SnapshotPiece};
 use store_kraft::log::SnapshotId;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
+use super::admission::Admission;
 use super::{Advertised, ServeOptions, now};
 use crate::convert::{broker, node, text, to_kafka, topic_name};
 use crate::error::KafkaError;
@@ -53,6 +57,9 @@ const BYTES_MAX: usize = 8 << 20;
 
 /// The longest wait for new records. Kafka's observers ask for 500 ms.
 const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// How often a waiting request checks whether its broker is registered by now.
+const ADMISSION_POLL: Duration = Duration::from_millis(20);
 
 /// An observer that was silent for this long is removed (`LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).
 const OBSERVER_KEPT: Duration = Duration::from_secs(300);
@@ -75,6 +82,7 @@ struct Beginning {
 
 pub(super) struct Observing {
     log: Arc<dyn ObservedLog>,
+    admission: Arc<Admission>,
     own: NodeId,
     cluster_id: String,
     advertised: Advertised,
@@ -87,9 +95,17 @@ pub(super) struct Observing {
 type Refused = (KafkaError, LeaderAndEpoch);
 
 impl Observing {
-    pub(super) fn new(log: Arc<dyn ObservedLog>, options: &ServeOptions) -> Self {
+    pub(super) fn new(log: Arc<dyn ObservedLog>, admission: Arc<Admission>, options: &ServeOptions) -> Self {
         let ServeOptions { node_id, cluster_id, advertised, .. } = options.clone();
-        Self { log, own: node_id, cluster_id, advertised, observers: Mutex::default(), beginnings: Mutex::default() }
+        Self {
+            log,
+            admission,
+            own: node_id,
+            cluster_id,
+            advertised,
+            observers: Mutex::default(),
+            beginnings: Mutex::default(),
+        }
     }
 
     /// Checks that this controller leads.
@@ -118,7 +134,7 @@ impl Observing {
         said.is_some_and(|said| said.as_str() != self.cluster_id)
     }
 
-    pub(super) async fn fetch(&self, request: &FetchRequest, version: i16) -> FetchResponse {
+    pub(super) async fn fetch(&self, request: &FetchRequest, version: i16, connection: SocketAddr) -> FetchResponse {
         let response = FetchResponse::default();
         if self.is_other_cluster(request.cluster_id.as_ref()) {
             return response.with_error_code(KafkaError::InconsistentClusterId.code());
@@ -128,7 +144,7 @@ impl Observing {
         let Some(asked) = only_partition(request, version) else {
             return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
         };
-        let (data, leader) = self.partition(asked, replica, Instant::now() + wait).await;
+        let (data, leader) = self.partition(asked, replica, connection, Instant::now() + wait).await;
         let topic = fetch_response::FetchableTopicResponse::default().with_partitions(vec![data]);
         let topic = match version >= 13 {
             true => topic.with_topic_id(to_kafka(TOPIC_ID)),
@@ -154,6 +170,7 @@ impl Observing {
         &self,
         asked: &FetchPartition,
         replica: NodeId,
+        connection: SocketAddr,
         until: Instant,
     ) -> (fetch_response::PartitionData, Option<NodeId>) {
         let follower =
@@ -167,10 +184,22 @@ impl Observing {
             (data.with_current_leader(leader), now.leader)
         };
         let refused = |(error, now): Refused| leads(data.clone().with_error_code(error.code()), now);
-        let now = match self.checked(asked.current_leader_epoch).await {
+        let checked = self.checked(asked.current_leader_epoch).await;
+        if !matches!(checked, Err((KafkaError::NotLeaderOrFollower, _))) {
+            let has_a_log =
+                follower.offset > Offset::ZERO || matches!(checked, Err((KafkaError::UnknownLeaderEpoch, _)));
+            self.admission.note_fetch(&self.log.image(), replica, connection, has_a_log);
+        }
+        let now = match checked {
             Ok(now) => now,
             Err(refusal) => return refused(refusal),
         };
+        while !self.admission.may_read(&self.log.image(), replica, connection) {
+            if Instant::now() >= until {
+                return leads(data, now);
+            }
+            sleep(ADMISSION_POLL).await;
+        }
         let fetched = loop {
             match self.log.fetch(follower, BYTES_MAX).await {
                 Ok(Fetched::Batches { bytes, high_watermark, .. }) if bytes.is_empty() && Instant::now() < until => {

@@ -135,6 +135,7 @@ impl Served {
             among_brokers: None,
             deliveries: Deliveries::default(),
             left_out: Arc::new(Default::default),
+            uncompared: Arc::new(Default::default),
         };
         let writer = MetadataWriter::new(Arc::<KraftLog>::clone(&log), gate.clone(), Turns::default());
         let observed = Arc::<KraftLog>::clone(&log);

@@ -53,6 +53,10 @@ impl Controller {
         let mut report = RollReport::leaving_out(&image, status.brokers.keys().copied(), question, &left_out)
             .with_uncompared(&image, &uncompared)
             .waiting_also_for(self.lacks(&left_out));
+        let turned_away = self.service().map(|service| service.turned_away()).unwrap_or_default();
+        let turned_away = turned_away.iter().filter(|(id, _)| report.away.contains(&id.0));
+        let reasons: Vec<_> = turned_away.map(|(id, refusal)| format!("broker {id} {refusal}")).collect();
+        report = report.waiting_also_for(reasons);
         report.permitted = self.permits.holders(Instant::now(), |id| report.in_kraft_mode.contains(&id));
         let Some(restarts) = &self.restarts else { return Ok(report) };
         report.down = report.away.iter().copied().filter(|id| restarts.is_down(NodeId(*id))).collect();
@@ -291,13 +295,6 @@ mod tests {
     }
 
     #[test]
-    fn brokers_that_an_operator_has_stopped_count_towards_the_limit() {
-        let roll = RollReport { permitted: [(1, BY.to_owned())].into(), ..report(&[1, 2], &[1, 2], &[], &[2]) };
-        let permitted = |at_once, by| roll.check_permit(&[2], at_once, by).is_ok();
-        assert_eq!([permitted(1, BY), permitted(2, BY), permitted(1, "two@ops")], [false, true, true]);
-    }
-
-    #[test]
     fn no_finalization_with_messages_missing_a_broker_that_was_never_measured_or_one_that_has_not_answered() {
         let text = |is_so: bool, text: &str| is_so.then(|| text.to_owned());
         // Lost, not answered, and never measured; the objection without and with --despite-brokers.
@@ -317,6 +314,13 @@ mod tests {
                 assert!(objection.zip(expected).is_none_or(|(text, part)| text.contains(part)), "{found:?}");
             }
         }
+    }
+
+    #[test]
+    fn brokers_that_an_operator_has_stopped_count_towards_the_limit() {
+        let roll = RollReport { permitted: [(1, BY.to_owned())].into(), ..report(&[1, 2], &[1, 2], &[], &[2]) };
+        let permitted = |at_once, by| roll.check_permit(&[2], at_once, by).is_ok();
+        assert_eq!([permitted(1, BY), permitted(2, BY), permitted(1, "two@ops")], [false, true, true]);
     }
 
     #[test]

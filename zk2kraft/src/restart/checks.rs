@@ -65,12 +65,15 @@ pub(crate) fn shares_hidden_settings(id: NodeId, file: &BrokerConfig, controller
 
 /// Refuses a broker with log directories that it could not use.
 pub(crate) fn not_ready(id: NodeId, to_prepare: Vec<(String, String)>) -> Result<(), Failure> {
-    if to_prepare.is_empty() {
-        return Ok(());
-    }
-    let failure = Failure::failed(format!("broker {id} would not start in KRaft mode"));
-    let failure = to_prepare.into_iter().fold(failure, |failure, (reason, step)| failure.why(reason).next(step));
-    Err(failure.next("or take a disk that is broken out of log.dirs, if all its partitions have other replicas"))
+    let or_else = "or take a disk that is broken out of log.dirs, if all its partitions have other replicas";
+    not_startable(id, to_prepare).map_or(Ok(()), |failure| Err(failure.next(or_else)))
+}
+
+/// The failure for these reasons, each with its remedy, if there are any.
+pub(crate) fn not_startable(id: NodeId, reasons: Vec<(String, String)>) -> Option<Failure> {
+    let failure =
+        (!reasons.is_empty()).then(|| Failure::failed(format!("broker {id} would not start in KRaft mode")))?;
+    Some(reasons.into_iter().fold(failure, |failure, (reason, step)| failure.why(reason).next(step)))
 }
 
 #[cfg(test)]

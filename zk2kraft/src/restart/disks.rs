@@ -3,8 +3,11 @@
 //! In ZooKeeper mode a broker creates `meta.properties` in a new directory itself. In KRaft mode it exits if a directory
 //! of `log.dirs` lacks that file, even if the broker has used its other directories for years.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use controller::PARTITION_DIR;
+use kafka_config::BrokerConfig;
 use metadata_core::error::Error;
 use metadata_core::id::NodeId;
 use store_kraft::log::MetaProperties;
@@ -56,6 +59,22 @@ impl Disks {
     }
 }
 
+/// What a migration that was rolled back has left in the log directories of a broker in ZooKeeper mode: a reason and a
+/// command for each. A broker with migration settings has a metadata log of its own.
+pub(crate) fn leftover_metadata_logs(broker: &BrokerConfig) -> Vec<(String, String)> {
+    let is_migrating =
+        broker.get("zookeeper.metadata.migration.enable").is_some_and(|it| it.eq_ignore_ascii_case("true"));
+    let dirs = broker.log_dirs().into_iter().chain(broker.get("metadata.log.dir").map(PathBuf::from));
+    let logs: BTreeSet<_> =
+        dirs.map(|dir| dir.join(PARTITION_DIR)).filter(|log| !is_migrating && log.exists()).collect();
+    let removed = |log: &PathBuf| {
+        let reason =
+            format!("{} is left from an earlier attempt, so the controllers would turn the broker away", log.display());
+        (reason, format!("as the broker's user, while it does not run in KRaft mode: rm -r {}", quoted(log)))
+    };
+    logs.iter().map(removed).collect()
+}
+
 /// The command that makes a new directory one of the broker's. Each directory has its own id, which the broker creates.
 fn command(used: &Path, new: &Path) -> String {
     let (used, new) = (quoted(&used.join(META_PROPERTIES)), new);
@@ -97,6 +116,21 @@ mod tests {
         assert!(Command::new("sh").args(["-c", line]).status().unwrap().success(), "{line}");
         assert_eq!(Disks::look(&dirs).unwrap().to_prepare(), []);
         assert!(!fs::read_to_string(new.join(META_PROPERTIES)).unwrap().contains("directory.id"));
+    }
+
+    #[test]
+    fn a_metadata_log_is_left_over_unless_the_broker_has_migration_settings() {
+        let root = tempfile::tempdir().unwrap();
+        let found = |more: &str| {
+            leftover_metadata_logs(
+                &BrokerConfig::parse(&format!("log.dirs={}\n{more}", root.path().display())).unwrap(),
+            )
+        };
+        fs::create_dir(root.path().join(PARTITION_DIR)).unwrap();
+        assert_eq!(found("zookeeper.metadata.migration.enable=true"), []);
+        let (_, step) = found("").remove(0);
+        assert!(Command::new("sh").args(["-c", step.split_once(": ").unwrap().1]).status().unwrap().success());
+        assert_eq!(found(""), []);
     }
 
     #[test]

@@ -10,8 +10,10 @@ use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 
 use super::ask_kafka;
-use super::checks::{map_has_controllers, not_ready, not_started, shares_hidden_settings, started_with_file};
-use super::disks::Disks;
+use super::checks::{
+    map_has_controllers, not_ready, not_startable, not_started, shares_hidden_settings, started_with_file,
+};
+use super::disks::{Disks, leftover_metadata_logs};
 
 /// How a new configuration is checked.
 #[derive(Debug, Clone, Copy, Default)]
@@ -60,6 +62,7 @@ pub(crate) async fn prepare(
     };
     if disks.broker == Some(id) {
         not_ready(id, disks.to_prepare())?;
+        not_startable(id, leftover_metadata_logs(old)).map_or(Ok(()), Err)?;
     }
     let failed = |why: String| Failure::failed(format!("no configuration can be made for broker {id}")).why(why);
     let controller = before.controller.clone().map_err(|why| {
