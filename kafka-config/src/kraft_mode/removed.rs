@@ -27,12 +27,13 @@ const fn removed(name: &'static str, replacement: Option<&'static str>, why: &'s
 }
 
 /// Every such setting. The first match applies.
-pub const REMOVED: [Removed; 30] = [
+pub const REMOVED: [Removed; 31] = [
     removed("broker.id", Some("node.id"), "brokers and controllers share one id space"),
     removed("broker.id.generation.enable", Some("node.id"), "ids are always configured, never generated"),
     removed("reserved.broker.max.id", None, "there are no generated ids"),
     removed("zookeeper.metadata.migration.*", None, "there is no longer a ZooKeeper to migrate from"),
-    removed("zookeeper.*", Some("controller.quorum.voters"), "the controllers replace ZooKeeper"),
+    removed("zookeeper.connect", Some("controller.quorum.voters"), "the controllers replace ZooKeeper"),
+    removed("zookeeper.*", None, "the controllers replace ZooKeeper"),
     removed(
         "control.plane.listener.name",
         None,

@@ -81,6 +81,16 @@ fn controllers_are_not_started_with_a_file_that_they_would_refuse() {
 }
 
 #[test]
+fn controllers_are_given_a_brokers_file_only_if_the_brokers_hide_settings() {
+    for has_hidden_settings in [false, true] {
+        let known = Known { choices: Choices { has_hidden_settings, ..known().choices }, ..known() };
+        let start = Runbook::of(&known).steps.swap_remove(2);
+        let with_file = start.commands.iter().filter(|command| command.contains("--broker-config")).count();
+        assert_eq!(with_file, if has_hidden_settings { 2 } else { 0 }, "{:?}", start.commands);
+    }
+}
+
+#[test]
 fn the_night_is_as_long_as_the_restarts_that_remain() {
     let under_way = Known { reached: Reached::DualWrite, ..known() };
     for (known, time) in [(known(), "51 min"), (under_way, "50 min"), (in_migration_mode(), "2 h 6 min")] {

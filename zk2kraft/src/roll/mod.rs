@@ -384,7 +384,7 @@ fn reasons_of(failure: &Failure) -> Vec<String> {
     std::iter::once(failure.what().to_owned()).chain(failure.reasons().iter().cloned()).collect()
 }
 
-fn too_few_replicas(what: &str, reasons: impl IntoIterator<Item = String>) -> Failure {
+pub(crate) fn too_few_replicas(what: &str, reasons: impl IntoIterator<Item = String>) -> Failure {
     Failure::blocked(what).whys(reasons).next(
         "add a replica with kafka-reassign-partitions, lower min.insync.replicas, or go on with --despite-partitions",
     )

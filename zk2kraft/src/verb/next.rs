@@ -100,7 +100,8 @@ enum Choice {
 }
 
 fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<Choice, Failure> {
-    let blocked = || Failure::blocked("no broker can be restarted now");
+    const NONE_NOW: &str = "no broker can be restarted now";
+    let blocked = || Failure::blocked(NONE_NOW);
     let not_registered = |ids: &[i32]| {
         let reasons = ids.iter().map(|id| format!("broker {id} {NOT_REGISTERED}"));
         blocked().whys(reasons).next("see `status` for the reason")
@@ -137,9 +138,7 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<Choice, Failur
     let mut meant = roll.remaining.iter().filter(|id| asked_for.is_none_or(|asked_for| asked_for.0 == **id));
     match meant.find(|id| roll.ready.contains(id)) {
         Some(id) => Ok(Choice::Restart(NodeId(*id))),
-        None => Err(blocked().whys(roll.unavailable.iter().map(|it| it.reason()).collect::<Vec<_>>()).next(
-            "add a replica with kafka-reassign-partitions, lower min.insync.replicas, or go on with --despite-partitions",
-        )),
+        None => Err(crate::roll::too_few_replicas(NONE_NOW, roll.unavailable.iter().map(|it| it.reason()))),
     }
 }
 
