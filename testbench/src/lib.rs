@@ -26,6 +26,7 @@ mod dispatch;
 mod documents;
 #[cfg(feature = "trials")]
 mod fate;
+pub mod files;
 #[cfg(feature = "trials")]
 mod fleet;
 #[cfg(feature = "trials")]

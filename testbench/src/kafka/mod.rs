@@ -10,6 +10,7 @@
 //! - [`StandIn`] only registers with a controller in place of a broker; those in [`crate::stand_in`] also answer;
 //! - [`KafkaConnection`] sends requests to any server that speaks the protocol.
 
+pub(crate) mod acl;
 pub mod agree;
 mod classes;
 mod dump;

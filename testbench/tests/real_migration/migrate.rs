@@ -1,24 +1,11 @@
 //! Migrations to dual-write, and back to it after every kind of interruption.
 
 use std::fs;
-use std::path::Path;
 
 use serde_json::Value;
+use testbench::files::copy_folder;
 
 use super::harness::{Cluster, Running, xtask};
-
-fn copy_dir(from: &Path, to: &Path) {
-    fs::create_dir(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        match entry.file_type().unwrap() {
-            kind if kind.is_dir() => copy_dir(&entry.path(), &target),
-            kind if kind.is_file() => drop(fs::copy(entry.path(), target).unwrap()),
-            _ => {}
-        }
-    }
-}
 
 #[tokio::test]
 async fn until_dual_write_ends_when_zookeeper_has_everything() {
@@ -123,7 +110,7 @@ async fn a_data_directory_restored_from_an_old_copy_is_damaged_data() {
     let cluster = Cluster::seeded(4).await;
     assert_eq!(cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await.code, Some(0));
     let (data, old) = (cluster.file("data"), cluster.file("old"));
-    copy_dir(&data, &old);
+    copy_folder(&data, &old).unwrap();
     let running = Running::start(&cluster).await;
     cluster.get("change", &["random", "--count", "50"]).await;
     assert_eq!(cluster.get("verify", &[]).await["divergent"], 0);
@@ -149,7 +136,7 @@ async fn of_two_copies_of_a_data_directory_that_both_went_on_only_the_one_that_w
     let cluster = Cluster::seeded(8).await;
     assert_eq!(cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await.code, Some(0));
     let (data, copy) = (cluster.file("data"), cluster.file("copy"));
-    copy_dir(&data, &copy);
+    copy_folder(&data, &copy).unwrap();
     // Both logs begin the same epoch at the same offset, and have the same number of records.
     assert_eq!(cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await.code, Some(0));
     fs::rename(&data, cluster.file("first")).unwrap();

@@ -1,6 +1,5 @@
 //! ZooKeeper content that two controllers migrate, each with its own copy.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -164,7 +163,7 @@ impl Content {
 /// Copies the data of a stopped server to the folder of another one.
 async fn copy_data(from: &Path, to: &Path) -> Result<(), Failure> {
     let (from, to) = (from.join(DATA), to.join(DATA));
-    let copied = tokio::task::spawn_blocking(move || copy_folder(&from, &to)).await;
+    let copied = tokio::task::spawn_blocking(move || crate::files::copy_folder(&from, &to)).await;
     let failed = || Failure::failed("can't copy the data of a ZooKeeper");
     copied.map_err(|error| failed().because(&error))?.map_err(|error| failed().because(&error))
 }
@@ -256,35 +255,4 @@ pub(super) fn client(server: &ZkServer) -> Result<ZkClientConfig, Failure> {
     let mut config = ZkClientConfig::from_connect_string(&server.address())?;
     config.session_timeout = Duration::from_secs(60);
     Ok(config)
-}
-
-fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
-    std::fs::create_dir_all(to)?;
-    for entry in std::fs::read_dir(from)? {
-        let entry = entry?;
-        let target = to.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copy_folder(&entry.path(), &target)?;
-        } else {
-            std::fs::copy(entry.path(), target)?;
-        }
-    }
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_folder_is_copied_with_what_is_below_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let (from, to) = (folder.path().join("from"), folder.path().join("to"));
-        std::fs::create_dir_all(from.join("version-2")).unwrap();
-        std::fs::write(from.join("version-2/log.1"), "znodes").unwrap();
-        std::fs::write(from.join("myid"), "1").unwrap();
-        copy_folder(&from, &to).unwrap();
-        assert_eq!(std::fs::read_to_string(to.join("version-2/log.1")).unwrap(), "znodes");
-        assert_eq!(std::fs::read_to_string(to.join("myid")).unwrap(), "1");
-    }
 }

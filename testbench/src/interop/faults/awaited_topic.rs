@@ -2,18 +2,22 @@
 //!
 //! The broker has not heard of the topic yet, writes an empty config, and only then fails to create the topic
 //! (`AdminZkClient.createTopicWithAssignment`). So a topic that was to keep its messages for ever keeps them for a week.
-//! That is a fault of the brokers, with any controller; ours must not make it more likely.
+//! Kafka's controller does not notice that. Ours puts the config back.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use controller::failure::Failure;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest};
+use kafka_protocol::messages::{CreateTopicsRequest, DescribeConfigsRequest, MetadataRequest};
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::sleep;
 
-use super::harness::{Cluster, Run, Setup, topic_name};
+use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, topic_name};
+use crate::interop::lab::failed;
+use crate::kafka::acl::TOPIC;
 
 const TOPICS: u64 = 200;
 
@@ -22,13 +26,26 @@ const DELAY_MAX_MS: u64 = 20;
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
-    let (created_before, emptied_before) = race(&cluster, "before").await?;
+    let before = race(&cluster, "before").await?;
+    let emptied_before = count_emptied(&cluster, &before).await?;
     cluster.take_over().await?;
-    let (created, emptied) = race(&cluster, "after").await?;
+    let created = race(&cluster, "after").await?;
+    let mut emptied = Ok(0);
+    eventually(REACTION_MAX, async || {
+        emptied = count_emptied(&cluster, &created).await;
+        matches!(emptied, Ok(0))
+    })
+    .await;
+    let (emptied, is_met) = (emptied?, cluster.controllers.has_logged("has emptied its configs"));
     run.check(
-        "topics lose their config no more often than with Kafka's own controller",
-        created > 0 && emptied * created_before <= emptied_before * created,
-        format_args!("{emptied} of {created}; with Kafka's {emptied_before} of {created_before}"),
+        "no topic loses its config",
+        !created.is_empty() && emptied == 0,
+        format_args!(
+            "{emptied} of {} have, and {} put back; with Kafka's controller {emptied_before} of {}",
+            created.len(),
+            if is_met { "some were" } else { "none was" },
+            before.len()
+        ),
     );
     let verify = cluster.operator.run(&["verify"]).await?;
     run.check("ZooKeeper and the log agree", verify.succeeded(), &verify);
@@ -36,8 +53,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns how many creations were acknowledged, and how many of these topics lack their config in ZooKeeper.
-async fn race(cluster: &Cluster<'_>, prefix: &str) -> Result<(usize, usize), Failure> {
+/// Returns the topics whose creation was acknowledged.
+async fn race(cluster: &Cluster<'_>, prefix: &str) -> Result<Vec<String>, Failure> {
     let asked = i32::from(cluster.zookeeper.controller().await == Some(0));
     let mut created = Vec::new();
     for number in 0..TOPICS {
@@ -55,12 +72,27 @@ async fn race(cluster: &Cluster<'_>, prefix: &str) -> Result<(usize, usize), Fai
         }
     }
     cluster.wait_until_in_sync().await?;
-    let mut emptied = 0;
-    for name in &created {
+    Ok(created)
+}
+
+/// How many of these topics lack their config in ZooKeeper, or on a broker.
+async fn count_emptied(cluster: &Cluster<'_>, topics: &[String]) -> Result<usize, Failure> {
+    let mut emptied = BTreeSet::new();
+    for name in topics {
         let znode = cluster.zookeeper.get(&format!("/config/topics/{name}")).await?.unwrap_or_default();
-        emptied += usize::from(znode["config"]["retention.ms"] != "-1");
+        emptied.extend((znode["config"]["retention.ms"] != "-1").then(|| name.clone()));
     }
-    Ok((created.len(), emptied))
+    let resource = |name: &String| {
+        DescribeConfigsResource::default()
+            .with_resource_type(TOPIC)
+            .with_resource_name(StrBytes::from_string(name.clone()))
+            .with_configuration_keys(Some(vec![StrBytes::from_static_str("retention.ms")]))
+    };
+    let request = DescribeConfigsRequest::default().with_resources(topics.iter().map(resource).collect());
+    let response = cluster.client.ask(0, &request, 2).await.map_err(failed("the configs are not described"))?;
+    let lacking = response.results.iter().filter(|it| !it.configs.iter().any(|it| it.value.as_deref() == Some("-1")));
+    emptied.extend(lacking.map(|it| it.resource_name.to_string()));
+    Ok(emptied.len())
 }
 
 fn creation(name: &str) -> CreateTopicsRequest {

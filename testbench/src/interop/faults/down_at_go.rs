@@ -11,7 +11,9 @@ use super::harness::{Cluster, Roll, Run, Setup, until};
 
 const ZNODE: &str = "/brokers/topics/single";
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+/// Returns a cluster with running controllers, in which broker 1 is down and has the topic with another id than
+/// ZooKeeper; and the topic's znode as it was.
+async fn prepare(run: &Run) -> Result<(Cluster<'_>, Value), Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
     cluster.fill_topic("single", &[&[1]], 100).await?;
     cluster.fill_topic("shared", &[&[0, 1]], 100).await?;
@@ -24,6 +26,28 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 
     run.step("broker 1 is stopped");
     cluster.brokers[1].stop().await?;
+    Ok((cluster, original))
+}
+
+/// The operator does without `next` and `roll`, and starts the broker with a file of their own.
+pub(super) async fn run_started_by_hand(run: &Run) -> Result<(), Failure> {
+    let (mut cluster, original) = prepare(run).await?;
+    cluster.operator.require(&["go", "--without-broker", "1"]).await?;
+
+    run.step("broker 1 is started in KRaft mode by hand");
+    if !cluster.check_turned_away(1, "its ids were never compared").await? {
+        return cluster.check_works().await;
+    }
+
+    run.step("broker 1 starts in ZooKeeper mode, as the refusal advises");
+    cluster.brokers[1].start().await?;
+    cluster.operator.require(&["rollback"]).await?;
+    cluster.brokers[1].forget_metadata()?;
+    repair_and_cross(run, &mut cluster, &original).await
+}
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let (mut cluster, original) = prepare(run).await?;
     // `go` waits a minute for the broker before it refuses, which is too long for CI.
     let go = cluster.operator.run(if run.quick { &["go", "--dry-run"] } else { &["go"] }).await?;
     let is_refused = go.was_refused() && cluster.zookeeper.lacks("/migration").await;
@@ -49,9 +73,12 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     } else {
         cluster.brokers[1].start().await?;
     }
+    repair_and_cross(run, &mut cluster, &original).await
+}
 
+async fn repair_and_cross(run: &Run, cluster: &mut Cluster<'_>, original: &Value) -> Result<(), Failure> {
     run.step("the id is put back, as docs/one-restart.md describes");
-    write_and_elect(&cluster, &original).await?;
+    write_and_elect(cluster, original).await?;
     cluster.wait_until_in_sync().await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(1, &["--despite-partitions"]).await?;

@@ -4,7 +4,7 @@
 use controller::failure::Failure;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
 
-use super::harness::{Cluster, Run, Setup, until};
+use super::harness::{Cluster, Run, Setup};
 
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
@@ -23,15 +23,16 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         return cluster.check_works().await;
     }
 
-    run.step("the controller starts with a broker's file");
-    restart_with_file(&mut cluster).await?;
+    run.step("the operator gives the controller a broker's file");
+    let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
+    cluster.start_controllers_with(&["--broker-config", &file]).await?;
     let go = cluster.operator.run(&["go"]).await?;
     let has_line = go.text.contains(&format!("{ALLOW_EVERYONE}=false"));
     run.check("`go` refuses, and prints the line to add", go.was_refused() && has_line, &go);
 
     run.step("the line is added");
     cluster.controllers.settings.set(ALLOW_EVERYONE, "false");
-    restart_with_file(&mut cluster).await?;
+    cluster.start_controllers_with(&["--broker-config", &file]).await?;
     let go = cluster.operator.run(&["go"]).await?;
     run.check("`go` succeeds", go.succeeded(), &go);
 
@@ -39,10 +40,4 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.start_controllers().await?;
     cluster.check_health().await;
     cluster.check_works().await
-}
-
-async fn restart_with_file(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
-    let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
-    cluster.controllers.launch(&["--broker-config", &file])?;
-    until("a controller leads", async || cluster.leading_controller().await.is_some()).await
 }

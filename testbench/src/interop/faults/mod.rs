@@ -18,6 +18,7 @@ mod moved_settings;
 mod no_spare_replica;
 mod old_tools;
 mod permanent_trial;
+mod removed_flag;
 mod report;
 mod restored_zookeeper;
 mod two_leaders;
@@ -26,6 +27,7 @@ mod undone_hand_over;
 mod unseen_restart;
 mod vanishing_brokers;
 mod without_go;
+mod wrong_moment;
 
 use std::path::PathBuf;
 
@@ -61,10 +63,15 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "without-go", labels: &["C3"], run: |run| Box::pin(without_go::run(run)) },
     Scenario { name: "deleted-controller", labels: &["C4"], run: |run| Box::pin(deleted_controller::run(run)) },
     Scenario { name: "two-leaders", labels: &["C4"], run: |run| Box::pin(two_leaders::run(run)) },
+    Scenario { name: "twin-topics", labels: &["C4"], run: |run| Box::pin(two_leaders::run_with_twin_topics(run)) },
     Scenario { name: "hidden-settings", labels: &["C5"], run: |run| Box::pin(hidden_settings::run(run)) },
+    Scenario { name: "removed-flag", labels: &["C5"], run: |run| Box::pin(removed_flag::run(run)) },
     Scenario { name: "moved-settings", labels: &["C5"], run: |run| Box::pin(moved_settings::run(run)) },
     Scenario { name: "vanishing-brokers", labels: &["C6"], run: |run| Box::pin(vanishing_brokers::run(run)) },
     Scenario { name: "down-at-go", labels: &["C7"], run: |run| Box::pin(down_at_go::run(run)) },
+    Scenario { name: "started-by-hand", labels: &["C7"], run: |run| Box::pin(down_at_go::run_started_by_hand(run)) },
+    Scenario { name: "started-before-go", labels: &["C7"], run: |run| Box::pin(wrong_moment::run_before_go(run)) },
+    Scenario { name: "second-attempt", labels: &["C7"], run: |run| Box::pin(wrong_moment::run_second_attempt(run)) },
     Scenario { name: "emptied-directory", labels: &["C7"], run: |run| Box::pin(emptied_directory::run(run)) },
     Scenario { name: "failing-trial", labels: &["C8"], run: |run| Box::pin(failing_trial::run(run)) },
     Scenario { name: "left-out-broker", labels: &["C8", "C12"], run: |run| Box::pin(left_out_broker::run(run)) },

@@ -1,5 +1,5 @@
-//! ZooKeeper is restored from a backup that was made before a right was revoked. The leading controller dies right
-//! after the revocation, so only the others can notice the restore.
+//! ZooKeeper is restored from a backup that was made before a right was revoked. All controllers lose power the
+//! moment that the revocation is acknowledged, and the one that has led stays down at first.
 //!
 //! Brokers in ZooKeeper mode write access control entries to ZooKeeper themselves, so the log follows what it finds there.
 //! It must not follow a ZooKeeper that has gone back in time, or the revoked right returns.
@@ -15,22 +15,17 @@ use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAcl
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::sleep;
 
-use super::harness::{Cluster, REACTION_MAX, Run, Setup, copy_files, eventually, until};
+use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
+use crate::files::copy_folder;
 use crate::interop::lab::failed;
+use crate::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
 
-/// Long enough for all controllers to know everything before the revocation.
+/// Long enough for the controllers to have nothing left to save.
 const QUIET_FOR: Duration = Duration::from_secs(2);
-/// A tenth of the time between the controllers' regular announcements.
-const DIES_AFTER: Duration = Duration::from_millis(100);
 
 const PRINCIPAL: &str = "User:mallory";
 const ZNODE: &str = "/kafka-acl/Topic/payments";
 
-/// Codes of Kafka's `ResourceType`, `PatternType`, `AclOperation` and `AclPermissionType`.
-const TOPIC: i8 = 2;
-const LITERAL: i8 = 3;
-const ALL: i8 = 2;
-const ALLOW: i8 = 3;
 const ACLS_VERSION: i16 = 2;
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
@@ -42,31 +37,32 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         .controller_setting("zk2kraft.accept.super.users", "true");
     let mut cluster = Cluster::start(run, setup).await?;
     cluster.fill_topic("payments", &[&[0]], 100).await?;
-    grant(&cluster).await?;
+    grant(&cluster, PRINCIPAL).await?;
+    until("the right is granted", async || is_granted_by_broker(&cluster).await == Some(true)).await?;
     cluster.take_over().await?;
     // A broker in ZooKeeper mode could not connect to a ZooKeeper that is older than what it has seen.
     cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
 
     run.step("ZooKeeper is backed up, and then the right is revoked");
     let (data, backup) = (cluster.zookeeper.server.folder().join("data/version-2"), run.folder.join("backup"));
-    copy_files(&data, &backup)?;
     let leader = cluster.leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
     sleep(QUIET_FOR).await;
+    // Right after another change, controllers are in no hurry to save what ZooKeeper has confirmed.
+    grant(&cluster, "User:alice").await?;
+    copy_folder(&data, &backup).map_err(Failure::unwritten(&backup))?;
     revoke(&cluster).await?;
-    sleep(DIES_AFTER).await;
-    cluster.controllers.signal(leader, "KILL")?;
-    until("the right is revoked on both sides", async || {
-        is_granted_by_broker(&cluster).await == Some(false) && is_granted_in_zookeeper(&cluster).await == Some(false)
-    })
-    .await?;
+    let all: Vec<_> = cluster.controllers.voters.0.keys().copied().collect();
+    all.iter().try_for_each(|id| cluster.controllers.signal(*id, "KILL"))?;
+    check_revoked(run, "the right is revoked in ZooKeeper", is_granted_in_zookeeper(&cluster).await);
 
-    run.step("the leader has died, and ZooKeeper is restored");
+    run.step("the controllers have died, and ZooKeeper is restored");
     cluster.zookeeper.server.kill();
     fs::remove_dir_all(&data).map_err(Failure::unwritten(&data))?;
-    copy_files(&backup, &data)?;
+    copy_folder(&backup, &data).map_err(Failure::unwritten(&data))?;
     fs::remove_dir_all(&backup).map_err(Failure::unwritten(&backup))?;
     let restarted = cluster.zookeeper.server.restart().await;
     restarted.map_err(|error| Failure::failed("ZooKeeper does not start again").because(&error))?;
+    cluster.controllers.restart(|id| id != leader)?;
     let is_named = eventually(REACTION_MAX, async || {
         cluster.dual_writes().await && cluster.operator.status().await["warnings"].to_string().contains("back in time")
     })
@@ -97,18 +93,17 @@ fn check_revoked(run: &Run, promise: &str, is_granted: Option<bool>) {
     run.check(promise, is_granted == Some(false), seen);
 }
 
-async fn grant(cluster: &Cluster<'_>) -> Result<(), Failure> {
+async fn grant(cluster: &Cluster<'_>, principal: &'static str) -> Result<(), Failure> {
     let right = AclCreation::default()
         .with_resource_type(TOPIC)
         .with_resource_name(StrBytes::from_static_str("payments"))
         .with_resource_pattern_type(LITERAL)
-        .with_principal(StrBytes::from_static_str(PRINCIPAL))
+        .with_principal(StrBytes::from_static_str(principal))
         .with_host(StrBytes::from_static_str("*"))
-        .with_operation(ALL)
+        .with_operation(READ)
         .with_permission_type(ALLOW);
     let request = CreateAclsRequest::default().with_creations(vec![right]);
-    cluster.client.ask(0, &request, ACLS_VERSION).await.map_err(failed("the right is not granted"))?;
-    until("the right is granted", async || is_granted_by_broker(cluster).await == Some(true)).await
+    cluster.client.ask(0, &request, ACLS_VERSION).await.map(drop).map_err(failed("the right is not granted"))
 }
 
 async fn revoke(cluster: &Cluster<'_>) -> Result<(), Failure> {
@@ -118,7 +113,7 @@ async fn revoke(cluster: &Cluster<'_>) -> Result<(), Failure> {
         .with_pattern_type_filter(LITERAL)
         .with_principal_filter(Some(StrBytes::from_static_str(PRINCIPAL)))
         .with_host_filter(None)
-        .with_operation(ALL)
+        .with_operation(READ)
         .with_permission_type(ALLOW);
     let request = DeleteAclsRequest::default().with_filters(vec![right]);
     cluster.client.ask(0, &request, ACLS_VERSION).await.map(drop).map_err(failed("the right is not revoked"))
@@ -131,7 +126,7 @@ async fn is_granted_by_broker(cluster: &Cluster<'_>) -> Option<bool> {
         .with_pattern_type_filter(LITERAL)
         .with_principal_filter(Some(StrBytes::from_static_str(PRINCIPAL)))
         .with_host_filter(None)
-        .with_operation(ALL)
+        .with_operation(READ)
         .with_permission_type(ALLOW);
     let response = cluster.client.ask(0, &request, ACLS_VERSION).await.ok()?;
     (response.error_code == 0).then_some(!response.resources.is_empty())

@@ -6,7 +6,8 @@
 
 use controller::failure::Failure;
 
-use super::harness::{Cluster, REACTION_MAX, Run, Setup, copy_files, eventually, until};
+use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
+use crate::files::copy_folder;
 use crate::interop::lab::failed;
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
@@ -41,14 +42,43 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.brokers[0].signal("CONT")?;
     cluster.controllers.link.heal();
 
+    overrule(run, &mut cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await
+}
+
+/// The same, where each side creates a topic of the same name, on a broker of its own.
+pub(super) async fn run_with_twin_topics(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+    cluster.take_over().await?;
+    cluster.move_to_kraft_mode(0, &[]).await?;
+
+    run.step("the controller loses ZooKeeper, and creates a topic on broker 0");
+    cluster.controllers.link.cut();
+    cluster.fill_topic("orders", &[&[0]], 200).await?;
+
+    run.step("deleteall /controller; broker 1 creates a topic of that name too");
+    cluster.controllers.kill();
+    // It has heard of the topic, and forgets it only with a restart.
+    cluster.brokers[1].kill(&cluster.zookeeper).await?;
+    cluster.zookeeper.delete_controller().await?;
+    cluster.brokers[1].start().await?;
+    until("broker 1 is the controller", async || cluster.zookeeper.controller().await == Some(1)).await?;
+    cluster.client.create_topic(1, "orders", &[&[1]]).await?;
+    cluster.client.write(1, "orders", 0, 50).await?;
+    cluster.controllers.link.heal();
+
+    overrule(run, &mut cluster, "every partition of orders").await
+}
+
+/// Follows the advice for `orders-0`, of which brokers 0 and 1 each have messages that the other lacks.
+async fn overrule(run: &Run, cluster: &mut Cluster<'_>, named_as: &str) -> Result<(), Failure> {
     run.step("the controller starts with --overrule-zk-governed");
-    let codes = exit_codes_with(&mut cluster, &["--overrule-zk-governed"]).await?;
-    let is_named = cluster.controllers.has_logged("orders-0 (broker 0 in the log, broker 1 in ZooKeeper)");
+    let codes = exit_codes_with(cluster, &["--overrule-zk-governed"]).await?;
+    let is_named = cluster.controllers.has_logged(named_as);
     let is_refused = codes == [Some(3)] && is_named;
     if !run.check("it stops with 3, and names the partition", is_refused, format_args!("{codes:?}")) {
         return cluster.check_works().await;
     }
-    let codes = exit_codes_with(&mut cluster, &[]).await?;
+    let codes = exit_codes_with(cluster, &[]).await?;
     if !run.check("a start without the flag does not get around that", codes == [Some(3)], format_args!("{codes:?}")) {
         return cluster.check_works().await;
     }
@@ -56,7 +86,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.step("both replicas are saved, the loss is accepted, and what is missing is produced again");
     let copies = [0, 1].map(|id| run.folder.join(format!("saved-from-broker-{id}")));
     for (broker, copy) in cluster.brokers.iter().zip(&copies) {
-        copy_files(&broker.replica_dir("orders-0")?, copy)?;
+        copy_folder(&broker.replica_dir("orders-0")?, copy).map_err(Failure::unwritten(copy))?;
     }
     cluster.controllers.launch(&["--overrule-zk-governed", "--despite-loss"])?;
     until("the controller writes to ZooKeeper again", async || cluster.dual_writes().await).await?;

@@ -25,6 +25,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::kafka::KafkaConnection;
+use crate::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
 use crate::order::{End, Origin, Write, origin};
 
 /// Total number of changes per second.
@@ -53,12 +54,7 @@ const QUOTA: &str = "producer_byte_rate";
 const CONFIG: &str = "segment.jitter.ms";
 const PRINCIPAL: &str = "User:eve";
 
-/// Kafka's codes for a topic, a literal name, the operation Read, the permission Allow, and the source of a config that
-/// a client has set.
-const TOPIC: i8 = 2;
-const LITERAL: i8 = 3;
-const READ: i8 = 3;
-const ALLOW: i8 = 3;
+/// Kafka's code for the source of a config that a client has set.
 const OF_THE_TOPIC: i8 = 1;
 
 fn text(text: &str) -> StrBytes {

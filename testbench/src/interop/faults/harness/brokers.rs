@@ -102,6 +102,21 @@ impl Broker {
         self.wait_until_started().await
     }
 
+    /// Deletes the metadata log that it has kept in KRaft mode.
+    pub(crate) fn forget_metadata(&self) -> Result<(), Failure> {
+        let log = self.log_dirs[0].join(controller::PARTITION_DIR);
+        std::fs::remove_dir_all(&log).map_err(Failure::unwritten(&log))
+    }
+
+    /// The replicas that it has set aside.
+    pub(crate) fn strays(&self) -> Vec<String> {
+        let entries = self.log_dirs.iter().filter_map(|dir| std::fs::read_dir(dir).ok()).flatten().flatten();
+        entries
+            .filter_map(|entry| entry.file_name().into_string().ok())
+            .filter(|name| name.ends_with("-stray"))
+            .collect()
+    }
+
     fn launch_release(&mut self, kafka: &Kafka, file: Option<PathBuf>) -> Result<(), Failure> {
         let spec = ServerSpec::new(kafka, format!("broker-{}", self.id), &self.folder, self.settings.clone());
         let server = KafkaServer::launch(ServerSpec { file, java: self.java.clone(), ..spec });

@@ -20,6 +20,9 @@ use crate::kafka::Properties;
 /// How long a new leader may take until consumers get all of its messages: its followers must fetch once.
 const READABLE_WITHIN: Duration = Duration::from_secs(15);
 
+/// How long a broker that is expected to be turned away tries to register; Kafka's default is a minute.
+const REGISTRATION_TIMEOUT_MS: u32 = 10_000;
+
 /// What a cluster is made of.
 #[derive(Debug, Clone)]
 pub(crate) struct Setup {
@@ -118,8 +121,13 @@ impl<'a> Cluster<'a> {
 
     /// Starts the controllers, and waits until one of them leads.
     pub(crate) async fn start_controllers(&mut self) -> Result<(), Failure> {
+        self.start_controllers_with(&[]).await
+    }
+
+    /// The same with additional flags.
+    pub(crate) async fn start_controllers_with(&mut self, flags: &[&str]) -> Result<(), Failure> {
         self.run.step("the controllers start");
-        self.controllers.launch(&[])?;
+        self.controllers.launch(flags)?;
         until("a controller leads", async || self.leading_controller().await.is_some()).await
     }
 
@@ -176,6 +184,28 @@ impl<'a> Cluster<'a> {
         self.brokers[id].start_in_kraft_mode().await?;
         let within = STEP_MAX.as_secs().to_string();
         self.operator.require(&["wait", "--broker", &id.to_string(), "--within", &within]).await.map(drop)
+    }
+
+    /// Starts a broker that is down in KRaft mode, with a file that an operator has written without `next`. Checks that it
+    /// gives up with all its replicas, and that a controller logs the `reason`. Returns whether that was so.
+    pub(crate) async fn check_turned_away(&mut self, id: usize, reason: &str) -> Result<bool, Failure> {
+        let broker = &mut self.brokers[id];
+        let mut file = Properties::new()
+            .with("process.roles", "broker")
+            .with("controller.listener.names", "CONTROLLER")
+            .with("controller.quorum.voters", &self.controllers.voters)
+            .with("initial.broker.registration.timeout.ms", REGISTRATION_TIMEOUT_MS);
+        broker
+            .settings
+            .iter()
+            .filter(|(key, _)| !key.starts_with("zookeeper."))
+            .for_each(|(key, it)| file.set(key, it));
+        file.write(&broker.kraft_mode_file()).map_err(Failure::unwritten(&broker.kraft_mode_file()))?;
+        let has_started = broker.start_in_kraft_mode().await.is_ok();
+        let (strays, is_named) = (broker.strays(), self.controllers.has_logged(reason));
+        let seen = format!("it {}; set aside: {strays:?}", if has_started { "runs" } else { "has given up" });
+        let promise = "it is turned away, with a reason, and has set no replica aside";
+        Ok(self.run.check(promise, !has_started && strays.is_empty() && is_named, seen))
     }
 
     /// Has broker `id` lead the first partition of a topic again, of which it is the preferred leader.

@@ -1,0 +1,48 @@
+//! The migration flag is removed from the controllers' file, which is how Kafka's own migration is finalized. The same
+//! edit loses a setting of the brokers.
+//!
+//! `finalize` would refuse, so the controllers must not finalize by themselves either.
+
+use std::time::Duration;
+
+use controller::failure::Failure;
+
+use super::harness::{Cluster, Run, Setup, eventually};
+
+/// The controllers announce a finalization a minute before.
+const DECIDED_WITHIN: Duration = Duration::from_secs(100);
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(1).setting("num.partitions", "4")).await?;
+    cluster.fill_topic("orders", &[&[0]], 100).await?;
+    cluster.take_over().await?;
+    cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
+
+    run.step("the controller is stopped, and `finalize` runs without it");
+    cluster.controllers.kill();
+    let file = cluster.controllers.file().display().to_string();
+    let finalize = cluster.operator.run(&["finalize", "--yes", "--zookeeper-config", &file]).await?;
+    if !run.check("`finalize` refuses, because it can't ask the brokers", finalize.was_refused(), &finalize) {
+        return Ok(());
+    }
+
+    run.step("the controller starts without the flag, and with another num.partitions");
+    cluster.controllers.settings.set("zookeeper.metadata.migration.enable", "false");
+    cluster.controllers.settings.set("num.partitions", "1");
+    cluster.start_controllers().await?;
+    let mut status = cluster.operator.status().await;
+    eventually(DECIDED_WITHIN, async || {
+        status = cluster.operator.status().await;
+        status["zookeeper_may_go"] == true || status["reason"].to_string().contains("num.partitions")
+    })
+    .await;
+    let is_refused = status["zookeeper_may_go"] == false && status["reason"].to_string().contains("num.partitions=4");
+    run.check("it does not finalize, and `status` has the line to add", is_refused, &status["reason"]);
+
+    run.step("the line is added");
+    cluster.controllers.settings.set("num.partitions", "4");
+    cluster.start_controllers().await?;
+    let is_finalized = eventually(DECIDED_WITHIN, async || cluster.operator.status().await["zookeeper_may_go"] == true);
+    run.check("it finalizes by itself", is_finalized.await, &cluster.operator.status().await["migration_state"]);
+    cluster.check_works().await
+}

@@ -1,0 +1,55 @@
+//! A broker is started in KRaft mode by hand when the controllers' log is not the one that it needs.
+//!
+//! It sets aside every replica that its first metadata lacks, before it is even registered.
+
+use controller::failure::Failure;
+
+use super::harness::{Cluster, Run, Setup, until};
+
+/// The controllers wait for `go`, so their log has no topics.
+pub(super) async fn run_before_go(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(1)).await?;
+    cluster.fill_topic("orders", &[&[0]], 100).await?;
+    cluster.start_controllers().await?;
+
+    run.step("broker 0 is restarted in KRaft mode before `go`");
+    cluster.brokers[0].stop().await?;
+    cluster.check_turned_away(0, "the metadata has not been copied yet").await?;
+
+    run.step("broker 0 starts in ZooKeeper mode, as the refusal advises");
+    cluster.brokers[0].start().await?;
+    until("it knows its topic", async || cluster.client.partition(0, "orders", 0).await.is_ok()).await?;
+    cluster.check_works().await
+}
+
+/// The broker has kept its metadata log from a migration that was rolled back, and a topic was created since.
+pub(super) async fn run_second_attempt(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+    cluster.fill_topic("old", &[&[0, 1], &[1, 0], &[0, 1], &[1, 0]], 100).await?;
+    cluster.take_over().await?;
+    cluster.move_to_kraft_mode(0, &[]).await?;
+
+    run.step("the migration is rolled back, and __cluster_metadata-0 is forgotten");
+    cluster.brokers[0].stop().await?;
+    cluster.brokers[0].start().await?;
+    cluster.wait_until_in_sync().await?;
+    cluster.operator.require(&["rollback"]).await?;
+    until("a broker is the controller", async || cluster.zookeeper.controller().await.is_some_and(|id| id < 2)).await?;
+    cluster.fill_topic("new", &[&[0]], 100).await?;
+    cluster.take_over().await?;
+    let next = cluster.next_with_patience(0, &["--despite-partitions"]).await?;
+    run.check("`next` names the old log", !next.succeeded() && next.text.contains("__cluster_metadata-0"), &next);
+
+    run.step("broker 0 is restarted in KRaft mode all the same");
+    cluster.brokers[0].stop().await?;
+    if !cluster.check_turned_away(0, "a metadata log from an earlier attempt").await? {
+        return cluster.check_works().await;
+    }
+    let wait = cluster.operator.run(&["wait", "--broker", "0", "--within", "1"]).await?;
+    run.check("`wait` says why", wait.was_refused() && wait.text.contains("delete __cluster_metadata-0"), &wait);
+
+    run.step("the old log is deleted, as the refusal advises");
+    cluster.brokers[0].forget_metadata()?;
+    cluster.brokers[0].start_in_kraft_mode().await?;
+    cluster.check_works().await
+}
