@@ -256,7 +256,7 @@ async fn a_topic_that_the_log_has_created_unseen_is_not_replaced_by_zookeepers_o
 #[tokio::test(start_paused = true)]
 async fn after_a_restore_a_topic_that_brokers_have_created_again_is_not_replaced_in_silence() {
     let of_broker = format!(r#"{{"version":3,"topic_id":"{}","partitions":{{"0":[3]}}}}"#, topic_id(3));
-    for accepts_loss in [false, true] {
+    for (name, accepts_loss) in [("new", false), ("new", true), ("t", false), ("t", true)] {
         let (zookeeper, _) = used().await;
         let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { accepts_loss, ..options() });
         let (base, mut writer) = governed(&store).await;
@@ -264,7 +264,7 @@ async fn after_a_restore_a_topic_that_brokers_have_created_again_is_not_replaced
         let creation = batch(&base, topic(2, "new", 1));
         writer.submit(creation.clone()).await.expect("a batch");
         writer.barrier().await.expect("it is confirmed");
-        let restore = [(path::MIGRATION.to_owned(), marker), (path::topic("new"), of_broker.clone().into())];
+        let restore = [(path::MIGRATION.to_owned(), marker), (path::topic(name), of_broker.clone().into())];
         zookeeper.foreign(restore.map(|(path, data)| ZkOp::set_data(path, data, None)).to_vec()).expect("a restore");
         delete_controller(&zookeeper);
         elect_broker(&zookeeper);
@@ -273,9 +273,11 @@ async fn after_a_restore_a_topic_that_brokers_have_created_again_is_not_replaced
         assert!(store.is_restored());
         match store.writer(claimed).await.expect("a writer").overrule(&image, Some(&base)).await {
             Ok(report) => assert!(accepts_loss && report.ahead.is_empty(), "{report:?}"),
-            Err(error) => assert!(!accepts_loss && error.to_string().contains("every partition of new"), "{error}"),
+            Err(error) => {
+                assert!(!accepts_loss && error.to_string().contains(&format!("every partition of {name} ")), "{error}");
+            }
         }
-        assert_eq!(zookeeper.node(&path::topic("new")).expect("the topic").data == of_broker, !accepts_loss);
+        assert_eq!(zookeeper.node(&path::topic(name)).expect("the topic").data == of_broker, !accepts_loss);
     }
 }
 

@@ -61,11 +61,13 @@ async fn only_brokers_and_their_failed_disks_are_watched() {
     zookeeper.foreign(vec![broker(), reports]).expect("a registration");
     let mut watch = ZkBrokerIds::new(std::sync::Arc::new(zookeeper.connector()));
     drop(watch.next().await.expect("the brokers"));
+    // A watch is gone once it has fired, so look before the story too.
+    let mut watched = zookeeper.watched();
     let story = Story::new(113, 24);
     let mut writer = story.begin(&store, 1).await;
     story.tell(&mut *writer).await.expect("the story");
     store.load(&mut Vec::new()).await.expect("a load");
-    let watched = zookeeper.watched();
+    watched.extend(zookeeper.watched());
     assert!(watched.contains("/brokers/ids") && watched.contains("/brokers/ids/1"), "{watched:?}");
     let others: Vec<_> = watched.iter().filter(|path| !path.starts_with("/brokers/ids")).collect();
     assert_eq!(others, ["/log_dir_event_notification"]);
