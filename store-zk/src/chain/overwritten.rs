@@ -11,15 +11,20 @@
 //! | was emptied long after the topic's creation | a client has removed its configs |
 //! | was emptied at once, and a notification has followed | the same |
 //! | was emptied at once, and none has followed | it was overwritten; or a broker died before it answered its client |
+//!
+//! A broker may also just have paused between its write and its notification. So if one still arrives, and nothing was
+//! written since the configs were put back, they are removed again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use metadata_core::error::Result;
+use metadata_core::id::ZkVersion;
 use metadata_core::image::{ConfigResource, MetadataImage};
 use metadata_core::record::MetadataRecord;
 use metadata_core::store::MetadataBatch;
+use tokio::time::Instant;
 
 use super::actor::{Actor, Tag};
 use super::shared::{expected, recent_announcements};
@@ -29,6 +34,7 @@ use crate::compare::says_nothing;
 use crate::error::zk_error;
 use crate::project::{Entity, Projector};
 use crate::read::BulkReader;
+use crate::znode::config::ConfigZnode;
 use crate::znode::path::{self, Place};
 
 /// How long after a topic's creation a broker may overwrite its configs. It usually takes milliseconds; a broker that
@@ -38,12 +44,56 @@ const OVERWRITTEN_WITHIN: Duration = Duration::from_secs(30);
 /// How long a broker may take between a client's change and its notification.
 const ANNOUNCED_WITHIN: Duration = Duration::from_secs(1);
 
+/// How long a notification may still belong to a removal that was taken for an accident. It is limited because operators
+/// create notifications by hand, to have brokers read a config again.
+const WITHDRAWN_WITHIN: Duration = Duration::from_secs(60);
+
 /// When the configs of a new topic are looked at, because nothing signals their loss. The first look is late enough not
 /// to wait for a notification.
 const LOOKS_AFTER: [Duration; 2] = [Duration::from_millis(1_200), OVERWRITTEN_WITHIN.saturating_add(ANNOUNCED_WITHIN)];
 
 /// Topics, each with the stat of its empty config znode.
 pub(super) type Overwritten = BTreeMap<Arc<str>, Stat>;
+
+/// The config znodes that were put back a moment ago, by topic.
+#[derive(Default)]
+pub(super) struct Restorations(BTreeMap<Arc<str>, Restoration>);
+
+struct Restoration {
+    /// The stat of the empty znode that was written.
+    replaced: Stat,
+    at: Instant,
+}
+
+impl Restorations {
+    /// Those of these entities that have got a notification without a write, each with its config's version.
+    pub(super) async fn announced_late(
+        &mut self,
+        reader: &BulkReader,
+        entities: &[Entity],
+    ) -> Result<Vec<(Arc<str>, ZkVersion)>> {
+        self.0.retain(|_, restoration| restoration.at.elapsed() < WITHDRAWN_WITHIN);
+        let restored = entities.iter().filter_map(|entity| match entity {
+            Entity::Topic(name) => self.0.get_key_value(name),
+            _ => None,
+        });
+        let restored: Vec<_> = restored.collect();
+        if restored.is_empty() {
+            return Ok(Vec::new());
+        }
+        // The notifications come first, so that the configs have every write that they stand for.
+        let announced = recent_announcements(reader).await?;
+        let configs =
+            reader.nodes_with_stats(restored.iter().map(|(name, _)| path::topic_config(name)).collect()).await?;
+        let late = restored.into_iter().zip(configs).filter_map(|((name, Restoration { replaced, .. }), config)| {
+            let now = config?.stat;
+            let is_as_restored = now.czxid == replaced.czxid && now.version == replaced.version.next();
+            let is_announced = announced.get(&Entity::Topic(Arc::clone(name))).is_some_and(|zxid| *zxid > now.mzxid);
+            (is_as_restored && is_announced).then(|| (Arc::clone(name), now.version))
+        });
+        Ok(late.collect())
+    }
+}
 
 /// Applies the module's table to an empty config znode. `announced` is the zxid of the topic's newest notification.
 fn is_overwritten(topic: &Stat, config: &Stat, announced: Option<i64>) -> bool {
@@ -131,10 +181,28 @@ impl Actor {
             if !self.write_alone(ops.collect()).await? {
                 break;
             }
+            if let Some(shared) = &mut self.shared {
+                shared.restorations.0.insert(Arc::clone(&name), Restoration { replaced: config, at: Instant::now() });
+            }
             tracing::warn!(
                 topic = &*name,
                 "a broker that tried to create it too has emptied its configs: they are back"
             );
+        }
+        Ok(())
+    }
+
+    /// Empties these configs again, if they still have these versions. The next look takes that over.
+    pub(super) async fn withdraw_restorations(&mut self, late: Vec<(Arc<str>, ZkVersion)>) -> Result<()> {
+        for (name, version) in late {
+            if let Some(shared) = &mut self.shared {
+                shared.look_again(vec![Entity::Topic(Arc::clone(&name))], Duration::ZERO);
+            }
+            let znode = path::topic_config(&name);
+            let removal = ZkOp::set_data(znode.as_str(), ConfigZnode::default().encode(), version);
+            if self.write_alone([removal].into_iter().chain(self.announcement(&znode)).collect()).await? {
+                tracing::warn!(topic = &*name, "a client had removed its configs after all: they are removed again");
+            }
         }
         Ok(())
     }
@@ -157,8 +225,6 @@ impl Actor {
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::id::ZkVersion;
-
     use super::*;
 
     fn stat(zxid: i64, time_ms: i64) -> Stat {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metadata_core::error::{Error, ErrorKind, Result};
+use metadata_core::id::ZkVersion;
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::AfterClaim;
 use metadata_core::record::VersionedRecord;
@@ -22,7 +23,7 @@ use tokio::time::{Instant, sleep_until};
 use super::actor::Actor;
 use super::difference::is_setting;
 use super::held_back::{self, Change, HeldBack, Znodes};
-use super::overwritten::{Overwritten, find_overwritten};
+use super::overwritten::{Overwritten, Restorations, find_overwritten};
 use super::sync::{DELETIONS_ALWAYS_ALLOWED, ENTITIES_PER_CHUNK, actual, entities};
 use crate::client::{Stat, WatchEvent, ZkSession, watch_children};
 use crate::compare::says_nothing;
@@ -59,6 +60,18 @@ pub(super) struct SharedSettings {
     due: BTreeMap<Instant, Vec<Entity>>,
     /// Tasks that signal those times.
     timers: JoinSet<()>,
+    pub(super) restorations: Restorations,
+}
+
+/// The result of a look.
+#[derive(Default)]
+struct Findings {
+    /// What the log lacks.
+    records: Vec<VersionedRecord>,
+    /// Topics whose emptied configs the log must not take over.
+    overwritten: Overwritten,
+    /// Topics whose configs were put back by mistake, and the versions of these.
+    announced_late: Vec<(Arc<str>, ZkVersion)>,
 }
 
 /// How many children were ever created below a znode, which is the number that ZooKeeper gives to the next one. The
@@ -78,6 +91,7 @@ impl SharedSettings {
             missing: BTreeSet::new(),
             due: BTreeMap::new(),
             timers: JoinSet::new(),
+            restorations: Restorations::default(),
         };
         this.watch_anew(session);
         this
@@ -231,7 +245,7 @@ impl Actor {
             let looked = self.look(&mut shared, image).await;
             self.shared = Some(shared);
             let looked = match looked {
-                Ok((records, overwritten)) => self.restore_first_configs(image, overwritten).await.map(|()| records),
+                Ok(findings) => self.repair_configs(image, findings).await,
                 Err(error) => Err(error),
             };
             if let (Err(_), Some(shared)) = (&looked, &mut self.shared) {
@@ -260,19 +274,22 @@ impl Actor {
         Ok(())
     }
 
-    /// The records that the log lacks, and the topics whose emptied configs it must not take over.
-    async fn look(
-        &mut self,
-        shared: &mut SharedSettings,
-        image: &MetadataImage,
-    ) -> Result<(Vec<VersionedRecord>, Overwritten)> {
+    /// Makes the writes that a look has found to be due, and returns its records.
+    async fn repair_configs(&mut self, image: &MetadataImage, findings: Findings) -> Result<Vec<VersionedRecord>> {
+        self.withdraw_restorations(findings.announced_late).await?;
+        self.restore_first_configs(image, findings.overwritten).await?;
+        Ok(findings.records)
+    }
+
+    async fn look(&mut self, shared: &mut SharedSettings, image: &MetadataImage) -> Result<Findings> {
         let due = shared.take_due();
         let (reader, context, import) = (self.reader(), self.context(true), self.import_context(image));
         let session = Arc::clone(self.window.session());
         let projector = Projector::new(image, &context);
         if self.is_restored() {
             // Even a change that a broker has just made is on top of the old content of its znode.
-            return Ok((self.made_by_brokers(shared, &session, &reader, image).await?, Overwritten::new()));
+            let records = self.made_by_brokers(shared, &session, &reader, image).await?;
+            return Ok(Findings { records, ..Findings::default() });
         }
         let mut announced = shared.announced(&session, &reader).await?;
         if let Some(announced) = &mut announced {
@@ -340,7 +357,8 @@ impl Actor {
             tracing::info!(%entity, "a broker has removed its settings: removing them from the log");
             records.extend(changes);
         }
-        Ok((records, overwritten))
+        let announced_late = shared.restorations.announced_late(&reader, &looked_at).await?;
+        Ok(Findings { records, overwritten, announced_late })
     }
 
     /// What is held back if too many of the entities with settings in the log have none in ZooKeeper. It is more likely

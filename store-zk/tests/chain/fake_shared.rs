@@ -251,6 +251,31 @@ async fn a_client_may_remove_the_configs_of_a_new_topic_even_if_its_broker_is_sl
 }
 
 #[tokio::test(start_paused = true)]
+async fn configs_that_were_put_back_go_again_if_their_removal_is_announced_after_all() {
+    let same = set("/config/topics/new", &configs(&[("retention.ms", "-1")]));
+    for (what, seconds, write, is_removed) in [
+        ("a broker that has paused", 5, None, true),
+        ("a client that sets the same value", 5, Some(same), false),
+        ("an operator who has brokers read it again", 100, None, false),
+    ] {
+        let mut governed = overwritten().await;
+        assert_eq!(governed.taken_over().await, []);
+        assert_eq!(governed.lacking(false).await, [], "our own notification");
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        governed.zookeeper.foreign(write.into_iter().collect()).expect("the write");
+        governed.zookeeper.foreign(vec![config_told("topics/new")]).expect("the notification");
+        while governed.is_noticed().await {
+            let lacking = governed.lacking(false).await;
+            if !lacking.is_empty() {
+                governed.write(lacking).await;
+            }
+        }
+        assert_eq!(governed.image.config(&ConfigResource::topic("new")).is_none(), is_removed, "{what}");
+        governed.assert_in_step(what).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn first_configs_come_back_whichever_write_of_the_repair_is_lost() {
     for (multi, fault) in (0..3).flat_map(|multi| [(multi, Fault::DropRequest), (multi, Fault::LoseReply)]) {
         let mut governed = overwritten().await;
