@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use metadata_core::id::{BrokerEpoch, DirectoryId, NodeId, Offset};
+use metadata_core::image::BrokerRegistration;
 
 use crate::departure::Departure;
 use crate::registration::{RegistrationRefusal, RegistrationRequest, ResponseError, check_registration};
@@ -19,6 +20,14 @@ pub struct Heartbeat {
     pub want_fence: bool,
     /// Whether it asks for a controlled shutdown.
     pub want_shutdown: bool,
+}
+
+impl Heartbeat {
+    /// Whether its sender has read the log up to its own registration. A broker in ZooKeeper mode has no use for the log,
+    /// and is not given any, so it always has.
+    pub fn has_caught_up(&self, registered: &BrokerRegistration) -> bool {
+        registered.is_migrating_zk_broker || self.metadata_offset >= Offset(registered.epoch.0)
+    }
 }
 
 /// A session: the broker's request, and its last heartbeat.

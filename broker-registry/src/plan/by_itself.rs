@@ -1,6 +1,6 @@
 //! A broker that registers itself: its requests and heartbeats decide.
 
-use metadata_core::id::{BrokerEpoch, NodeId, Offset};
+use metadata_core::id::{BrokerEpoch, NodeId};
 use metadata_core::image::BrokerRegistration;
 use metadata_core::metadata_version::MetadataVersion;
 
@@ -110,7 +110,6 @@ fn heard(session: &BrokerSession, registered: &BrokerRegistration, version: Meta
     if heartbeat.want_fence {
         return fence(registered, ChangeReason::WantsFence);
     }
-    let caught_up = heartbeat.metadata_offset >= Offset(epoch.0);
-    let unfences = registered.fenced && caught_up;
+    let unfences = registered.fenced && heartbeat.has_caught_up(registered);
     unfences.then_some((RegistrationChange::Unfence(epoch), ChangeReason::CaughtUp))
 }

@@ -125,9 +125,9 @@ pub enum RegistrationRefusal {
     /// It comes in KRaft mode for the first time, has replicas, and the embedding controller has never compared its topic
     /// ids with the log's.
     TopicIdsNotCompared,
-    /// It comes in KRaft mode for the first time, and has a metadata log that it can't have got from this quorum.
+    /// It comes in KRaft mode from ZooKeeper mode, or is new, and has a metadata log, which may be that of another quorum.
     LogOfAnotherAttempt,
-    /// It comes in KRaft mode for the first time, and has not shown yet whether it has a metadata log.
+    /// It comes in KRaft mode from ZooKeeper mode, or is new, and has not shown yet whether it has a metadata log.
     LogNotAskedFor,
     /// The embedding controller does not allow it to act for the cluster.
     NotAllowed {
@@ -199,8 +199,9 @@ impl fmt::Display for RegistrationRefusal {
                  ids were never compared, or differ: start it in ZooKeeper mode first",
             ),
             Self::LogOfAnotherAttempt => f.write_str(
-                "has a metadata log from an earlier attempt, and would set aside the replicas that it lacks: stop the \
-                 broker, delete __cluster_metadata-0 in its log directory, and start it again",
+                "has a metadata log from an earlier attempt to start it in KRaft mode, and may set aside the replicas that \
+                 this log lacks: stop the broker, delete __cluster_metadata-0 in its metadata.log.dir or first log \
+                 directory, and start it again",
             ),
             Self::LogNotAskedFor => f.write_str("has not asked for the metadata log yet: it will retry"),
             Self::NoInterBrokerListener { wanted } => write!(

@@ -234,6 +234,19 @@ fn a_listener_that_nobody_can_reach_is_named() {
     }
 }
 
+#[test]
+fn a_broker_in_kraft_mode_has_caught_up_once_it_has_read_its_registration() {
+    let mut world = World::new();
+    world.ask(zk_request(1, 1)).unwrap();
+    world.settle();
+    let mut registered = world.view().registered(NodeId(1)).unwrap().as_ref().clone();
+    registered.is_migrating_zk_broker = false;
+    let epoch = registered.epoch;
+    let has_caught_up =
+        |offset| Heartbeat { metadata_offset: Offset(offset), ..heartbeat(epoch) }.has_caught_up(&registered);
+    assert_eq!([epoch.0 - 1, epoch.0].map(has_caught_up), [false, true]);
+}
+
 /// A broker's own registration replaces that of the watch, which only reports from then on.
 #[test]
 fn a_broker_that_asks_is_its_own_source() {
@@ -243,16 +256,12 @@ fn a_broker_that_asks_is_its_own_source() {
     let watched = world.epoch(1);
     world.ask(zk_request(1, 1)).unwrap();
     world.settle();
-    assert_eq!(world.registered(1), FENCED, "until it has caught up");
+    assert_eq!(world.registered(1), FENCED, "until its first heartbeat");
     assert_ne!(world.epoch(1), watched);
     let own = world.epoch(1);
-    let behind = Heartbeat { metadata_offset: Offset(own.0 - 1), ..heartbeat(own) };
-    world.beat(1, behind).unwrap();
+    world.beat(1, Heartbeat { metadata_offset: Offset(-1), ..heartbeat(own) }).unwrap();
     world.settle();
-    assert_eq!(world.registered(1), FENCED, "not caught up");
-    world.beat(1, heartbeat(own)).unwrap();
-    world.settle();
-    assert_eq!(world.registered(1), UNFENCED);
+    assert_eq!(world.registered(1), UNFENCED, "in ZooKeeper mode it needs no log");
     let facts = BrokerFacts::gather(NodeId(1), &world.view());
     assert_eq!(facts.registered.unwrap().source, metadata_core::brokers::BrokerSource::Registration);
     // Neither the end of its znode nor a new one changes anything any more.

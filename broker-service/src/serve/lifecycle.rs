@@ -195,7 +195,6 @@ impl Lifecycle {
     }
 
     fn hear(&self, id: NodeId) {
-        self.admission.note_heard(id);
         self.heard.lock().unwrap_or_else(PoisonError::into_inner).insert(id, Instant::now());
     }
 
@@ -250,7 +249,7 @@ struct BrokerState {
 impl BrokerState {
     fn of(registered: &BrokerRegistration, heartbeat: &Heartbeat) -> Self {
         Self {
-            caught_up: heartbeat.metadata_offset >= Offset(registered.epoch.0),
+            caught_up: heartbeat.has_caught_up(registered),
             fenced: registered.fenced,
             // A broker that shuts down is fenced, and a fenced broker leads no partitions.
             shuts_down: heartbeat.want_shutdown && registered.fenced,
@@ -272,9 +271,7 @@ fn is_done(
         // The next heartbeat follows soon after the first response, and finds that the broker leads no partitions.
         Some(Departure::HandsOver) => registered.fenced || registered.in_controlled_shutdown && !leads(image, id),
         Some(Departure::LeadsNothing(_)) => true,
-        None => {
-            !(registered.fenced && !heartbeat.want_fence && heartbeat.metadata_offset >= Offset(registered.epoch.0))
-        }
+        None => !(registered.fenced && !heartbeat.want_fence && heartbeat.has_caught_up(registered)),
     }
 }
 

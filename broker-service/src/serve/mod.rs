@@ -258,7 +258,7 @@ impl BrokerService {
             Request::ApiVersions(_) => {
                 Response::ApiVersions(api_versions(&self.log.image(), self.options.migration_enable, version))
             }
-            Request::Fetch(it) => Response::Fetch(observing.fetch(it, version, caller.address).await),
+            Request::Fetch(it) => Response::Fetch(observing.fetch(it, version).await),
             Request::FetchSnapshot(it) => Response::FetchSnapshot(observing.fetch_snapshot(it).await),
             Request::DescribeQuorum(it) => Response::DescribeQuorum(observing.describe_quorum(it, version).await),
             Request::DescribeCluster(it) => {

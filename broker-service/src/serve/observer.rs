@@ -14,10 +14,10 @@
 //!   a high watermark whatever any response contains, and the topic of every replica on the broker's disks was in the
 //!   log by then.
 //!
-//! For the same reason a broker gets nothing during a migration until it is registered: [`super::admission`].
+//! For the same reason a broker gets nothing during a migration until it is registered in KRaft mode:
+//! [`super::admission`].
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ use store_kraft::fetch::{Fetched, FollowerEnd, ObservedLog, SnapshotPiece};
 use store_kraft::log::SnapshotId;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::admission::Admission;
+use super::admission::{Admission, may_read};
 use super::{Advertised, ServeOptions, now};
 use crate::convert::{broker, node, text, to_kafka, topic_name};
 use crate::error::KafkaError;
@@ -134,7 +134,7 @@ impl Observing {
         said.is_some_and(|said| said.as_str() != self.cluster_id)
     }
 
-    pub(super) async fn fetch(&self, request: &FetchRequest, version: i16, connection: SocketAddr) -> FetchResponse {
+    pub(super) async fn fetch(&self, request: &FetchRequest, version: i16) -> FetchResponse {
         let response = FetchResponse::default();
         if self.is_other_cluster(request.cluster_id.as_ref()) {
             return response.with_error_code(KafkaError::InconsistentClusterId.code());
@@ -144,7 +144,7 @@ impl Observing {
         let Some(asked) = only_partition(request, version) else {
             return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
         };
-        let (data, leader) = self.partition(asked, replica, connection, Instant::now() + wait).await;
+        let (data, leader) = self.partition(asked, replica, Instant::now() + wait).await;
         let topic = fetch_response::FetchableTopicResponse::default().with_partitions(vec![data]);
         let topic = match version >= 13 {
             true => topic.with_topic_id(to_kafka(TOPIC_ID)),
@@ -170,7 +170,6 @@ impl Observing {
         &self,
         asked: &FetchPartition,
         replica: NodeId,
-        connection: SocketAddr,
         until: Instant,
     ) -> (fetch_response::PartitionData, Option<NodeId>) {
         let follower =
@@ -188,13 +187,13 @@ impl Observing {
         if !matches!(checked, Err((KafkaError::NotLeaderOrFollower, _))) {
             let has_a_log =
                 follower.offset > Offset::ZERO || matches!(checked, Err((KafkaError::UnknownLeaderEpoch, _)));
-            self.admission.note_fetch(&self.log.image(), replica, connection, has_a_log);
+            self.admission.note_fetch(&self.log.image(), replica, has_a_log);
         }
         let now = match checked {
             Ok(now) => now,
             Err(refusal) => return refused(refusal),
         };
-        while !self.admission.may_read(&self.log.image(), replica, connection) {
+        while !may_read(&self.log.image(), replica) {
             if Instant::now() >= until {
                 return leads(data, now);
             }

@@ -57,13 +57,13 @@ pub(super) struct Member {
 /// What a broker reports as its offset before it has reached the end of the log for the first time.
 pub(super) const NOTHING: i64 = -1;
 
-fn heartbeat(broker: &Broker, epoch: i64) -> BrokerHeartbeatRequest {
+fn heartbeat(broker: &Broker, epoch: i64, migrates: bool) -> BrokerHeartbeatRequest {
     let read = broker.read.load(Ordering::Relaxed);
     BrokerHeartbeatRequest::default()
         .with_broker_id(broker.id)
         .with_broker_epoch(epoch)
         .with_current_metadata_offset(read)
-        .with_want_fence(read == NOTHING)
+        .with_want_fence(read == NOTHING && !migrates)
 }
 
 /// Asks for permission to shut down until it is granted.
@@ -74,7 +74,7 @@ pub(super) async fn shut_down(broker: &Broker, controllers: &Controllers) -> Res
     let epoch = broker.memory().epoch;
     let (mut last, mut why) = (None, "it still leads partitions".to_owned());
     for _ in 0..SHUT_DOWN_WITHIN.as_millis() / AGAIN.as_millis() {
-        let request = heartbeat(broker, epoch).with_want_shut_down(true);
+        let request = heartbeat(broker, epoch, false).with_want_shut_down(true);
         match controllers.ask(&mut last, &request, 1, |answer| answer.error_code).await {
             Ok(answer) if answer.should_shut_down => return Ok(()),
             Ok(_) => {}
@@ -176,7 +176,7 @@ impl Member {
 
     /// Sends a heartbeat. Returns whether the broker is unfenced.
     async fn beats(&self, epoch: i64) -> bool {
-        let request = heartbeat(&self.broker, epoch);
+        let request = heartbeat(&self.broker, epoch, self.migrates);
         let mut last = None;
         for _ in 0..3 {
             match self.controllers.ask(&mut last, &request, 1, |answer| answer.error_code).await {

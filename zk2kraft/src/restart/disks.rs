@@ -60,19 +60,28 @@ impl Disks {
 }
 
 /// What a migration that was rolled back has left in the log directories of a broker in ZooKeeper mode: a reason and a
-/// command for each. A broker with migration settings has a metadata log of its own.
+/// command for each. A broker with migration settings has an empty metadata log of its own.
 pub(crate) fn leftover_metadata_logs(broker: &BrokerConfig) -> Vec<(String, String)> {
     let is_migrating =
         broker.get("zookeeper.metadata.migration.enable").is_some_and(|it| it.eq_ignore_ascii_case("true"));
     let dirs = broker.log_dirs().into_iter().chain(broker.get("metadata.log.dir").map(PathBuf::from));
-    let logs: BTreeSet<_> =
-        dirs.map(|dir| dir.join(PARTITION_DIR)).filter(|log| !is_migrating && log.exists()).collect();
+    let logs: BTreeSet<_> = dirs
+        .map(|dir| dir.join(PARTITION_DIR))
+        .filter(|log| if is_migrating { has_records(log) } else { log.exists() })
+        .collect();
     let removed = |log: &PathBuf| {
         let reason =
             format!("{} is left from an earlier attempt, so the controllers would turn the broker away", log.display());
         (reason, format!("as the broker's user, while it does not run in KRaft mode: rm -r {}", quoted(log)))
     };
     logs.iter().map(removed).collect()
+}
+
+fn has_records(log: &Path) -> bool {
+    std::fs::read_dir(log).into_iter().flatten().flatten().any(|file| {
+        let is_of_records = file.path().extension().is_some_and(|it| it == "log" || it == "checkpoint");
+        is_of_records && file.metadata().is_ok_and(|it| it.len() > 0)
+    })
 }
 
 /// The command that makes a new directory one of the broker's. Each directory has its own id, which the broker creates.
@@ -119,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_metadata_log_is_left_over_unless_the_broker_has_migration_settings() {
+    fn a_metadata_log_is_left_over_unless_it_is_empty_and_the_broker_has_migration_settings() {
         let root = tempfile::tempdir().unwrap();
         let found = |more: &str| {
             leftover_metadata_logs(
@@ -127,7 +136,10 @@ mod tests {
             )
         };
         fs::create_dir(root.path().join(PARTITION_DIR)).unwrap();
-        assert_eq!(found("zookeeper.metadata.migration.enable=true"), []);
+        for (content, count) in [("", 0), ("records", 1)] {
+            fs::write(root.path().join(PARTITION_DIR).join("00000000000000000000.log"), content).unwrap();
+            assert_eq!(found("zookeeper.metadata.migration.enable=true").len(), count);
+        }
         let (_, step) = found("").remove(0);
         assert!(Command::new("sh").args(["-c", step.split_once(": ").unwrap().1]).status().unwrap().success());
         assert_eq!(found(""), []);
