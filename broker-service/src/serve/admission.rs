@@ -6,7 +6,7 @@
 //!
 //! | the broker | what it would set aside |
 //! | --- | --- |
-//! | comes before the copy (a rule of `broker-registry`) | every replica, because the log has no topics yet |
+//! | comes before the copy | every replica, because the log has no topics yet |
 //! | has replicas, and its topic ids were never compared | those with another id |
 //! | has records already | topics that are missing in the log of an earlier attempt, which it would take for ours |
 //!
@@ -21,12 +21,18 @@ use broker_registry::RegistrationRefusal;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::CurrentBrokers;
 
 /// A broker that has not asked for the log for this long is forgotten.
 const APPLICANT_KEPT: Duration = Duration::from_secs(300);
+
+/// How long a registration waits for its broker's next request for the log. Brokers ask twice a second.
+const ASKS_WITHIN: Duration = Duration::from_secs(2);
+
+/// How often a request that waits for the other one checks for it.
+pub(super) const ADMISSION_POLL: Duration = Duration::from_millis(20);
 
 /// A broker that asks for the log, and is not registered in KRaft mode.
 #[derive(Debug, Clone)]
@@ -58,8 +64,11 @@ fn check_kraft_mode(
     has_a_log: Option<bool>,
     uncompared: &BTreeSet<NodeId>,
 ) -> Result<(), RegistrationRefusal> {
-    if image.zk_migration_state() != ZkMigrationState::Migration || may_read(image, id) {
+    if may_read(image, id) {
         return Ok(());
+    }
+    if image.zk_migration_state() == ZkMigrationState::PreMigration {
+        return Err(RegistrationRefusal::NotBeforeTheCopy);
     }
     if uncompared.contains(&id) && image.topics().tally().brokers().any(|with_replicas| with_replicas == id) {
         return Err(RegistrationRefusal::TopicIdsNotCompared);
@@ -103,18 +112,22 @@ impl Admission {
         applicants.insert(id, Applicant { has_a_log, refusal, asked });
     }
 
-    /// Checks a request to be registered in KRaft mode.
+    /// Checks a request to be registered in KRaft mode. It waits for the broker's next request for the log, because the
+    /// last one may be from the process that ran in ZooKeeper mode.
     ///
     /// # Errors
     /// A case of this module's table; or it can't be told yet, and the broker will ask again.
-    pub(super) fn check_kraft_mode(&self, image: &MetadataImage, id: NodeId) -> Result<(), RegistrationRefusal> {
-        let mut applicants = self.applicants();
-        let applicant = applicants.get_mut(&id);
-        let verdict = check_kraft_mode(image, id, applicant.as_ref().map(|it| it.has_a_log), &(self.uncompared)());
-        if let Some(applicant) = applicant {
-            applicant.refusal = verdict.clone().err();
+    pub(super) async fn check_kraft_mode(&self, image: &MetadataImage, id: NodeId) -> Result<(), RegistrationRefusal> {
+        let (began, uncompared) = (Instant::now(), (self.uncompared)());
+        loop {
+            let has_a_log = self.applicants().get(&id).filter(|it| it.asked >= began).map(|it| it.has_a_log);
+            let verdict = check_kraft_mode(image, id, has_a_log, &uncompared);
+            if verdict != Err(RegistrationRefusal::LogNotAskedFor) || began.elapsed() >= ASKS_WITHIN {
+                self.applicants().entry(id).and_modify(|applicant| applicant.refusal = verdict.clone().err());
+                return verdict;
+            }
+            sleep(ADMISSION_POLL).await;
         }
-        verdict
     }
 
     /// The brokers that were turned away in the last minutes, and why.
@@ -129,7 +142,7 @@ impl Admission {
 mod tests {
     use std::sync::Arc;
 
-    use RegistrationRefusal::{LogNotAskedFor, LogOfAnotherAttempt, TopicIdsNotCompared};
+    use RegistrationRefusal::{LogNotAskedFor, LogOfAnotherAttempt, NotBeforeTheCopy, TopicIdsNotCompared};
     use ZkMigrationState::{Migration, PostMigration, PreMigration};
     use metadata_core::record::RegisterBrokerRecord;
 
@@ -176,6 +189,7 @@ mod tests {
         let (empty, full) = (Some(false), Some(true));
         for (what, id, state, entry, has_a_log, is_uncompared, expected) in [
             ("an ordinary restart", 7, Migration, Entry::InZooKeeperMode, empty, false, None),
+            ("nothing is copied", 7, PreMigration, Entry::Missing, empty, false, Some(NotBeforeTheCopy)),
             ("it was down at `go`", 7, Migration, Entry::Missing, empty, true, Some(TopicIdsNotCompared)),
             ("it has run with other ids", 7, Migration, Entry::InZooKeeperMode, empty, true, Some(TopicIdsNotCompared)),
             ("it has no replicas", 8, Migration, Entry::Missing, empty, true, None),
@@ -205,6 +219,23 @@ mod tests {
         admission.note_fetch(&image, id, true);
         assert_eq!(admission.refusals(), [(id, LogOfAnotherAttempt)].into());
         admission.note_fetch(&image, id, false);
-        assert_eq!((admission.refusals(), admission.check_kraft_mode(&image, id)), (BTreeMap::new(), Ok(())));
+        assert_eq!(admission.refusals(), BTreeMap::new());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn what_an_earlier_process_had_says_nothing_about_the_one_that_registers() {
+        for (has_a_log, expected) in
+            [(Some(false), None), (Some(true), Some(LogOfAnotherAttempt)), (None, Some(LogNotAskedFor))]
+        {
+            let (admission, id) = (Admission::new(Arc::new(BTreeSet::new)), NodeId(7));
+            let image = cluster(Migration, 7, Entry::InZooKeeperMode);
+            admission.note_fetch(&image, id, false);
+            sleep(Duration::from_secs(10)).await;
+            let fetches = async {
+                sleep(Duration::from_millis(500)).await;
+                has_a_log.into_iter().for_each(|has_a_log| admission.note_fetch(&image, id, has_a_log));
+            };
+            assert_eq!(tokio::join!(admission.check_kraft_mode(&image, id), fetches).0.err(), expected);
+        }
     }
 }

@@ -74,7 +74,7 @@ impl Lifecycle {
         let (id, incarnation_id) = (request.id, request.incarnation_id);
         let admitted = match request.is_migrating_zk_broker {
             true => Ok(()),
-            false => self.admission.check_kraft_mode(&self.log.image(), id),
+            false => self.admission.check_kraft_mode(&self.log.image(), id).await,
         };
         if let Err(refusal) = admitted.and_then(|()| self.migration.broker_registers(request)) {
             tracing::warn!(broker = %id, %refusal, "a broker's registration was refused");

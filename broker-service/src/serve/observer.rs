@@ -36,7 +36,7 @@ use store_kraft::fetch::{Fetched, FollowerEnd, ObservedLog, SnapshotPiece};
 use store_kraft::log::SnapshotId;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::admission::{Admission, may_read};
+use super::admission::{ADMISSION_POLL, Admission, may_read};
 use super::{Advertised, ServeOptions, now};
 use crate::convert::{broker, node, text, to_kafka, topic_name};
 use crate::error::KafkaError;
@@ -57,9 +57,6 @@ const BYTES_MAX: usize = 8 << 20;
 
 /// The longest wait for new records. Kafka's observers ask for 500 ms.
 const WAIT_MAX: Duration = Duration::from_secs(10);
-
-/// How often a waiting request checks whether its broker is registered by now.
-const ADMISSION_POLL: Duration = Duration::from_millis(20);
 
 /// An observer that was silent for this long is removed (`LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).
 const OBSERVER_KEPT: Duration = Duration::from_secs(300);
