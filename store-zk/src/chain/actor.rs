@@ -20,7 +20,7 @@ use super::notifications::SWEEP_EVERY;
 use super::shared::SharedSettings;
 use super::window::{Confirmed, Failure, Window};
 use super::writer::Command;
-use crate::client::{ZkConnector, ZkSession};
+use crate::client::{ZkConnector, ZkOp, ZkSession};
 use crate::import::{ImportContext, Problem};
 use crate::project::{Entity, ProjectionContext, project};
 use crate::read::{BulkReader, ReadCounters};
@@ -442,6 +442,25 @@ impl Actor {
             let answer = self.window.next().await;
             self.answered(answer).await;
         }
+    }
+
+    /// Sends a multi that leaves the marker's position as it is. Nothing may be in flight. Returns whether it is
+    /// known to be applied.
+    ///
+    /// # Errors
+    /// The chain has stopped.
+    pub(super) async fn write_alone(&mut self, ops: Vec<ZkOp>) -> Result<bool> {
+        let marker = self.window.confirmed().marker.clone();
+        self.window.issue(marker, ops, Tag { indices: Vec::new(), last: false });
+        match self.window.next().await {
+            Ok(_) => {
+                self.losses = 0;
+                return Ok(true);
+            }
+            Err(Failure::ForeignWrite { .. }) => drop(self.window.drain().await),
+            Err(failure) => self.settle(failure).await,
+        }
+        self.stopped.as_ref().map_or(Ok(false), |_| Err(self.stop_error()))
     }
 
     pub(super) async fn barrier(&mut self) -> Result<Position> {

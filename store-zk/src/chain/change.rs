@@ -31,6 +31,7 @@ use crate::client::{CreateMode, ZkOp};
 use crate::error::malformed;
 use crate::project::{Entity, ProjectionContext, Projector, Settings, notification, project};
 use crate::znode::config::ConfigZnode;
+use crate::znode::notification::Notification;
 use crate::znode::path::Place;
 use crate::znode::{Malformed, Znode, path};
 
@@ -260,12 +261,16 @@ impl Actor {
 
     /// The operation that notifies brokers of a change of the znode at `path`.
     pub(super) fn announcement(&self, path: &str) -> Option<ZkOp> {
-        notification(path).map(|notification| ZkOp::Create {
+        notification(path).map(|notification| self.creation_of(notification))
+    }
+
+    pub(super) fn creation_of(&self, notification: Notification) -> ZkOp {
+        ZkOp::Create {
             path: notification.prefix.to_owned(),
             data: notification.data,
             acl: super::acl_of(notification.prefix, self.options.secure),
             mode: CreateMode::PersistentSequential,
-        })
+        }
     }
 
     /// Packs as many groups into each multi as fit.

@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use metadata_core::leadership::AfterClaim;
 
-use super::actor::{Actor, Tag};
+use super::actor::Actor;
 use super::batch::OPS_PER_MULTI_MAX;
-use super::window::Failure;
 use crate::client::{ReadOutcome, ZkCode, ZkError, ZkOp, ZkRead};
 use crate::znode::path;
 
 /// How long a notification is kept (Kafka: `CHANGE_EXPIRATION_MS`).
-const KEPT_FOR_MS: i64 = 15 * 60 * 1000;
+pub(super) const KEPT_FOR_MS: i64 = 15 * 60 * 1000;
 
 /// How often old notifications are removed.
 pub(super) const SWEEP_EVERY: Duration = Duration::from_secs(5 * 60);
@@ -38,17 +37,11 @@ impl Actor {
                 }
             };
             for chunk in expired.chunks(OPS_PER_MULTI_MAX) {
-                let marker = self.window.confirmed().marker.clone();
-                let ops = chunk.iter().map(|path| ZkOp::delete(path, None)).collect();
-                self.window.issue(marker, ops, Tag { indices: Vec::new(), last: false });
-                match self.window.next().await {
-                    Ok(_) => self.losses = 0,
-                    // A broker removed one first. The rest is removed next time.
-                    Err(Failure::ForeignWrite { .. }) => {
-                        drop(self.window.drain().await);
-                        break;
-                    }
-                    Err(failure) => return self.settle(failure).await,
+                // A broker may have removed one first. The rest is removed next time.
+                match self.write_alone(chunk.iter().map(|path| ZkOp::delete(path, None)).collect()).await {
+                    Ok(true) => {}
+                    Ok(false) => break,
+                    Err(_) => return,
                 }
             }
         }

@@ -13,9 +13,10 @@
 //! | was emptied at once, and none has followed | it was overwritten; or a broker died before it answered its client |
 //!
 //! A broker may also just have paused between its write and its notification. So if one still arrives, and nothing was
-//! written since the configs were put back, they are removed again.
+//! written since the configs were put back, they are removed again. Our own notification says that they were put back,
+//! so any later leader knows it too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,17 +25,16 @@ use metadata_core::id::ZkVersion;
 use metadata_core::image::{ConfigResource, MetadataImage};
 use metadata_core::record::MetadataRecord;
 use metadata_core::store::MetadataBatch;
-use tokio::time::Instant;
 
-use super::actor::{Actor, Tag};
-use super::shared::{expected, recent_announcements};
-use super::window::Failure;
+use super::actor::Actor;
+use super::notifications::KEPT_FOR_MS;
+use super::shared::{Announcement, expected, recent_announcements};
 use crate::client::{Stat, ZkOp};
 use crate::compare::says_nothing;
-use crate::error::zk_error;
 use crate::project::{Entity, Projector};
 use crate::read::BulkReader;
 use crate::znode::config::ConfigZnode;
+use crate::znode::notification::Notification;
 use crate::znode::path::{self, Place};
 
 /// How long after a topic's creation a broker may overwrite its configs. It usually takes milliseconds; a broker that
@@ -52,55 +52,88 @@ const WITHDRAWN_WITHIN: Duration = Duration::from_secs(60);
 /// to wait for a notification.
 const LOOKS_AFTER: [Duration; 2] = [Duration::from_millis(1_200), OVERWRITTEN_WITHIN.saturating_add(ANNOUNCED_WITHIN)];
 
-/// Topics, each with the stat of its empty config znode.
-pub(super) type Overwritten = BTreeMap<Arc<str>, Stat>;
+/// The topics whose configs were emptied in silence.
+pub(super) type Overwritten = BTreeMap<Arc<str>, EmptyConfig>;
 
-/// The config znodes that were put back a moment ago, by topic.
-#[derive(Default)]
-pub(super) struct Restorations(BTreeMap<Arc<str>, Restoration>);
-
-struct Restoration {
-    /// The stat of the empty znode that was written.
-    replaced: Stat,
-    at: Instant,
+/// The stats of a topic's znode and of its empty config znode.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct EmptyConfig {
+    topic: Stat,
+    config: Stat,
 }
 
-impl Restorations {
-    /// Those of these entities that have got a notification without a write, each with its config's version.
-    pub(super) async fn announced_late(
-        &mut self,
-        reader: &BulkReader,
-        entities: &[Entity],
-    ) -> Result<Vec<(Arc<str>, ZkVersion)>> {
-        self.0.retain(|_, restoration| restoration.at.elapsed() < WITHDRAWN_WITHIN);
-        let restored = entities.iter().filter_map(|entity| match entity {
-            Entity::Topic(name) => self.0.get_key_value(name),
-            _ => None,
-        });
-        let restored: Vec<_> = restored.collect();
-        if restored.is_empty() {
-            return Ok(Vec::new());
-        }
-        // The notifications come first, so that the configs have every write that they stand for.
-        let announced = recent_announcements(reader).await?;
-        let configs =
-            reader.nodes_with_stats(restored.iter().map(|(name, _)| path::topic_config(name)).collect()).await?;
-        let late = restored.into_iter().zip(configs).filter_map(|((name, Restoration { replaced, .. }), config)| {
-            let now = config?.stat;
-            let is_as_restored = now.czxid == replaced.czxid && now.version == replaced.version.next();
-            let is_announced = announced.get(&Entity::Topic(Arc::clone(name))).is_some_and(|zxid| *zxid > now.mzxid);
-            (is_as_restored && is_announced).then(|| (Arc::clone(name), now.version))
-        });
-        Ok(late.collect())
+impl EmptyConfig {
+    /// The zxid after which a notification stands for the removal. The one that belongs to the creation comes before the
+    /// topic's znode, or in the same multi; that of a removal of ours is in the same multi as the removal.
+    fn silent_since(&self) -> i64 {
+        self.topic.czxid.max(self.config.mzxid - 1)
+    }
+
+    fn is_early(&self) -> bool {
+        between(self.topic.ctime_ms, self.config.mtime_ms) <= OVERWRITTEN_WITHIN
+    }
+
+    /// Applies the module's table. `announced` is the zxid of the topic's newest notification.
+    fn is_overwritten(&self, announced: Option<i64>, now_ms: i64) -> bool {
+        // Brokers delete notifications by their own clocks. Once they may have, a missing one shows nothing.
+        let is_recent = now_ms.saturating_sub(self.config.mtime_ms) < KEPT_FOR_MS / 2;
+        self.is_early() && is_recent && announced.is_none_or(|zxid| zxid <= self.silent_since())
     }
 }
 
-/// Applies the module's table to an empty config znode. `announced` is the zxid of the topic's newest notification.
-fn is_overwritten(topic: &Stat, config: &Stat, announced: Option<i64>) -> bool {
-    let after_ms = u64::try_from(config.mtime_ms.saturating_sub(topic.ctime_ms)).unwrap_or(0);
-    // The notification that belongs to the creation comes before the topic's znode, or in the same multi.
-    let is_announced = announced.is_some_and(|zxid| zxid >= config.mzxid && zxid > topic.czxid);
-    Duration::from_millis(after_ms) <= OVERWRITTEN_WITHIN && !is_announced
+fn between(earlier_ms: i64, later_ms: i64) -> Duration {
+    Duration::from_millis(u64::try_from(later_ms.saturating_sub(earlier_ms)).unwrap_or(0))
+}
+
+/// The topics whose configs may still be as they were put back. It saves reading all notifications at each look.
+#[derive(Default)]
+pub(super) struct Restorations(BTreeSet<Entity>);
+
+impl Restorations {
+    pub(super) fn note(&mut self, topic: &Entity) {
+        self.0.insert(topic.clone());
+    }
+
+    pub(super) fn includes_any(&self, entities: &[Entity]) -> bool {
+        entities.iter().any(|entity| self.0.contains(entity))
+    }
+
+    /// Returns the topics whose configs were put back although their removal has been announced, each with its config's
+    /// version.
+    pub(super) async fn read_anew(&mut self, reader: &BulkReader) -> Result<Vec<(Arc<str>, ZkVersion)>> {
+        // The notifications come first, so that the configs have every write that they stand for.
+        let announced = recent_announcements(reader).await?;
+        let restored = announced.iter().filter_map(|(entity, all)| match entity {
+            Entity::Topic(name) => Some((name, all.iter().rfind(|it| it.silent_since.is_some())?, all)),
+            _ => None,
+        });
+        let restored: Vec<_> = restored.collect();
+        let configs =
+            reader.nodes_with_stats(restored.iter().map(|(name, ..)| path::topic_config(name)).collect()).await?;
+        self.0.clear();
+        let mut late = Vec::new();
+        for ((name, restoration, all), config) in restored.into_iter().zip(configs) {
+            let Some(config) = config.filter(|config| config.stat.mzxid == restoration.zxid) else { continue };
+            self.0.insert(Entity::Topic(Arc::clone(name)));
+            if all.iter().any(|other| announces_removal(other, restoration)) {
+                late.push((Arc::clone(name), config.stat.version));
+            }
+        }
+        Ok(late)
+    }
+}
+
+/// Whether a notification stands for the removal that `restoration` has undone. It may be the older of the two.
+fn announces_removal(notification: &Announcement, restoration: &Announcement) -> bool {
+    notification.silent_since.is_none()
+        && restoration.silent_since.is_some_and(|zxid| notification.zxid > zxid)
+        && between(restoration.time_ms, notification.time_ms) < WITHDRAWN_WITHIN
+}
+
+/// The time by ZooKeeper's clock when the marker was last written, which every claim does.
+async fn marker_time_ms(reader: &BulkReader) -> Result<i64> {
+    let marker = reader.nodes_with_stats(vec![path::MIGRATION.to_owned()]).await?.pop().flatten();
+    Ok(marker.map_or(0, |marker| marker.stat.mtime_ms))
 }
 
 /// Those of the entities that are topics with configs in `image`, and look overwritten now.
@@ -116,23 +149,24 @@ pub(super) async fn find_overwritten(
     let names: Vec<_> = configured.collect();
     let paths = names.iter().flat_map(|name| [path::topic(name), path::topic_config(name)]);
     let found = reader.nodes_with_stats(paths.collect()).await?;
-    let mut suspects = Vec::new();
+    let mut suspects = Overwritten::new();
     for (name, znodes) in names.into_iter().zip(found.chunks(2)) {
         if let [Some(topic), Some(config)] = znodes
             && says_nothing(&Place::TopicConfig(name), Some(&config.data[..]).filter(|data| !data.is_empty()))
-            && is_overwritten(&topic.stat, &config.stat, None)
+            && let empty = (EmptyConfig { topic: topic.stat, config: config.stat })
+            && empty.is_early()
         {
-            suspects.push((Arc::clone(name), topic.stat, config.stat));
+            suspects.insert(Arc::clone(name), empty);
         }
     }
-    if suspects.is_empty() {
-        return Ok(Overwritten::new());
+    if !suspects.is_empty() {
+        let (announced, now_ms) = (recent_announcements(reader).await?, marker_time_ms(reader).await?);
+        suspects.retain(|name, empty| {
+            let newest = announced.get(&Entity::Topic(Arc::clone(name))).and_then(|all| all.last());
+            empty.is_overwritten(newest.map(|it| it.zxid), now_ms)
+        });
     }
-    let announced = recent_announcements(reader).await?;
-    suspects.retain(|(name, topic, config)| {
-        is_overwritten(topic, config, announced.get(&Entity::Topic(Arc::clone(name))).copied())
-    });
-    Ok(suspects.into_iter().map(|(name, _, config)| (name, config)).collect())
+    Ok(suspects)
 }
 
 impl Actor {
@@ -153,7 +187,7 @@ impl Actor {
     /// Gives the notifications time to arrive, and writes the configs of `image` where none has. Whatever comes of it,
     /// these topics are looked at again. Nothing may be in flight.
     pub(super) async fn restore_first_configs(&mut self, image: &MetadataImage, found: Overwritten) -> Result<()> {
-        let Some(newest_ms) = found.values().map(|config| config.mtime_ms).max() else { return Ok(()) };
+        let Some(newest_ms) = found.values().map(|empty| empty.config.mtime_ms).max() else { return Ok(()) };
         let topics: Vec<_> = found.keys().cloned().map(Entity::Topic).collect();
         if let Some(shared) = &mut self.shared {
             shared.look_again(topics.clone(), ANNOUNCED_WITHIN);
@@ -162,9 +196,7 @@ impl Actor {
         if !self.write_alone(Vec::new()).await? {
             return Ok(());
         }
-        let marker = self.window.session().exists(path::MIGRATION).await;
-        let now_ms = marker.map_err(|error| zk_error("look at the marker", error))?.map_or(0, |stat| stat.mtime_ms);
-        let age = Duration::from_millis(u64::try_from(now_ms.saturating_sub(newest_ms)).unwrap_or(0));
+        let age = between(newest_ms, marker_time_ms(&self.reader()).await?);
         tokio::time::sleep(ANNOUNCED_WITHIN.saturating_sub(age)).await;
         // Also a barrier, so that the server that answers the reads has every notification.
         if !self.write_alone(Vec::new()).await? {
@@ -172,17 +204,14 @@ impl Actor {
         }
         let context = self.context(true);
         let projector = Projector::new(image, &context);
-        for (name, config) in find_overwritten(&self.reader(), image, &topics).await? {
+        for (name, empty) in find_overwritten(&self.reader(), image, &topics).await? {
             let znode = path::topic_config(&name);
             let data = expected(&projector, &Entity::Topic(Arc::clone(&name))).remove(&znode).and_then(|it| it.data);
-            let Some(data) = data.filter(|_| found.get(&name) == Some(&config)) else { continue };
-            let ops =
-                [ZkOp::set_data(znode.as_str(), data, config.version)].into_iter().chain(self.announcement(&znode));
-            if !self.write_alone(ops.collect()).await? {
+            let has_waited = found.get(&name).is_some_and(|before| before.config == empty.config);
+            let Some(data) = data.filter(|_| has_waited) else { continue };
+            let notification = self.creation_of(Notification::restored_configs(&name, empty.silent_since()));
+            if !self.write_alone(vec![ZkOp::set_data(znode, data, empty.config.version), notification]).await? {
                 break;
-            }
-            if let Some(shared) = &mut self.shared {
-                shared.restorations.0.insert(Arc::clone(&name), Restoration { replaced: config, at: Instant::now() });
             }
             tracing::warn!(
                 topic = &*name,
@@ -205,21 +234,6 @@ impl Actor {
             }
         }
         Ok(())
-    }
-
-    /// Sends a multi that leaves the marker's position as it is. Returns whether it is known to be applied.
-    ///
-    /// # Errors
-    /// The chain has stopped.
-    async fn write_alone(&mut self, ops: Vec<ZkOp>) -> Result<bool> {
-        let marker = self.window.confirmed().marker.clone();
-        self.window.issue(marker, ops, Tag { indices: Vec::new(), last: false });
-        match self.window.next().await {
-            Ok(_) => return Ok(true),
-            Err(Failure::ForeignWrite { .. }) => drop(self.window.drain().await),
-            Err(failure) => self.settle(failure).await,
-        }
-        self.stopped.as_ref().map_or(Ok(false), |_| Err(self.stop_error()))
     }
 }
 
@@ -253,7 +267,27 @@ mod tests {
             ("we have, in the same multi", stat(11, 5_002), Some(11), false),
             ("long after the creation", stat(11, 35_001), None, false),
         ] {
-            assert_eq!(is_overwritten(&topic, &config, announced), expected, "{what}");
+            assert_eq!(EmptyConfig { topic, config }.is_overwritten(announced, 40_000), expected, "{what}");
+        }
+        let empty = EmptyConfig { topic, config: stat(11, 5_002) };
+        assert!(!empty.is_overwritten(None, KEPT_FOR_MS), "its notification may have been deleted");
+    }
+
+    #[test]
+    fn a_notification_stands_for_the_removal_if_it_comes_after_it_and_soon() {
+        let restoration = Announcement { zxid: 20, time_ms: 6_000, silent_since: Some(10) };
+        for (what, zxid, time_ms, silent_since, expected) in [
+            ("that of the creation", 10, 5_000, None, false),
+            ("just before the configs were put back", 19, 5_999, None, true),
+            ("after that", 21, 9_000, None, true),
+            ("ours", 20, 6_000, Some(10), false),
+            ("an operator's", 21, 66_000, None, false),
+        ] {
+            assert_eq!(
+                announces_removal(&Announcement { zxid, time_ms, silent_since }, &restoration),
+                expected,
+                "{what}"
+            );
         }
     }
 }

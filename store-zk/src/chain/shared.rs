@@ -32,7 +32,9 @@ use crate::import::{Importer, Problem, Remedy, derived_topic_id};
 use crate::project::{Entity, EntityKind, Projector};
 use crate::read::{BulkReader, topics_of};
 use crate::znode::acl::PatternType;
-use crate::znode::notification::{decode_acl_change, decode_config_change, decode_extended_acl_change};
+use crate::znode::notification::{
+    decode_acl_change, decode_config_change, decode_extended_acl_change, decode_silent_since,
+};
 use crate::znode::path::Place;
 use crate::znode::{Znode, path};
 
@@ -60,7 +62,7 @@ pub(super) struct SharedSettings {
     due: BTreeMap<Instant, Vec<Entity>>,
     /// Tasks that signal those times.
     timers: JoinSet<()>,
-    pub(super) restorations: Restorations,
+    restorations: Restorations,
 }
 
 /// The result of a look.
@@ -165,24 +167,38 @@ impl SharedSettings {
         for ((root, _), znode) in unread.iter().zip(found) {
             // They are kept for a quarter of an hour. If one is gone, this look is too late.
             let Some(znode) = znode else { return Ok(None) };
-            announced.extend(entity_of(root, &znode));
+            let Some(entity) = entity_of(root, &znode) else { continue };
+            if znode.content().and_then(decode_silent_since).is_some() {
+                self.restorations.note(&entity);
+            }
+            announced.insert(entity);
         }
         Ok(Some(announced))
     }
 }
 
-/// The subjects of all notifications that still exist, which are those of the last quarter of an hour, each with the
-/// zxid of its newest one.
-pub(super) async fn recent_announcements(reader: &BulkReader) -> Result<BTreeMap<Entity, i64>> {
-    let mut announced = BTreeMap::new();
+/// A change notification.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Announcement {
+    pub(super) zxid: i64,
+    /// By ZooKeeper's clock.
+    pub(super) time_ms: i64,
+    /// Only if it announces configs that were put back: see [`super::overwritten`].
+    pub(super) silent_since: Option<i64>,
+}
+
+/// All notifications that still exist, which are those of the last quarter of an hour, by subject and oldest first.
+pub(super) async fn recent_announcements(reader: &BulkReader) -> Result<BTreeMap<Entity, Vec<Announcement>>> {
+    let mut announced = BTreeMap::<_, Vec<_>>::new();
     for (root, _) in ANNOUNCEMENTS {
-        // The names are sorted, so newer notifications replace older ones.
         let names = reader.children(root).await?;
         let found = reader.nodes_with_stats(names.iter().map(|name| format!("{root}/{name}")).collect()).await?;
-        announced.extend(found.into_iter().flatten().filter_map(|node| {
-            let zxid = node.stat.czxid;
-            Some((entity_of(root, &node.into())?, zxid))
-        }));
+        for node in found.into_iter().flatten() {
+            let (zxid, time_ms, silent_since) = (node.stat.czxid, node.stat.ctime_ms, decode_silent_since(&node.data));
+            if let Some(entity) = entity_of(root, &node.into()) {
+                announced.entry(entity).or_default().push(Announcement { zxid, time_ms, silent_since });
+            }
+        }
     }
     Ok(announced)
 }
@@ -357,7 +373,10 @@ impl Actor {
             tracing::info!(%entity, "a broker has removed its settings: removing them from the log");
             records.extend(changes);
         }
-        let announced_late = shared.restorations.announced_late(&reader, &looked_at).await?;
+        let mut announced_late = Vec::new();
+        if everything || shared.restorations.includes_any(&looked_at) {
+            announced_late = shared.restorations.read_anew(&reader).await?;
+        }
         Ok(Findings { records, overwritten, announced_late })
     }
 

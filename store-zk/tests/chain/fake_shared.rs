@@ -258,21 +258,43 @@ async fn configs_that_were_put_back_go_again_if_their_removal_is_announced_after
         ("a client that sets the same value", 5, Some(same), false),
         ("an operator who has brokers read it again", 100, None, false),
     ] {
-        let mut governed = overwritten().await;
-        assert_eq!(governed.taken_over().await, []);
-        assert_eq!(governed.lacking(false).await, [], "our own notification");
-        tokio::time::sleep(Duration::from_secs(seconds)).await;
-        governed.zookeeper.foreign(write.into_iter().collect()).expect("the write");
-        governed.zookeeper.foreign(vec![config_told("topics/new")]).expect("the notification");
-        while governed.is_noticed().await {
-            let lacking = governed.lacking(false).await;
-            if !lacking.is_empty() {
-                governed.write(lacking).await;
+        for trouble in ["none", "the answer is lost", "a failover before it", "a failover after it"] {
+            let mut governed = overwritten().await;
+            if trouble == "the answer is lost" {
+                governed.zookeeper.fail_multi(2, Fault::LoseReply);
             }
+            assert_eq!(governed.taken_over().await, []);
+            assert!(data(&governed, "/config/topics/new").contains("retention.ms"), "{trouble}");
+            if trouble == "a failover before it" {
+                governed.led_by(2).await;
+            }
+            assert_eq!(governed.lacking(false).await, [], "our own notification");
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+            governed.zookeeper.set_time_ms(3_600_000 + 1_000 * i64::try_from(seconds).expect("a few"));
+            governed.zookeeper.foreign(write.clone().into_iter().collect()).expect("the write");
+            governed.zookeeper.foreign(vec![config_told("topics/new")]).expect("the notification");
+            if trouble == "a failover after it" {
+                governed.led_by(2).await;
+            }
+            while governed.is_noticed().await {
+                let lacking = governed.lacking(false).await;
+                if !lacking.is_empty() {
+                    governed.write(lacking).await;
+                }
+            }
+            let configs = governed.image.config(&ConfigResource::topic("new"));
+            assert_eq!(configs.is_none(), is_removed, "{what}, {trouble}");
+            governed.assert_in_step(what).await;
         }
-        assert_eq!(governed.image.config(&ConfigResource::topic("new")).is_none(), is_removed, "{what}");
-        governed.assert_in_step(what).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removal_stays_if_no_controller_has_run_for_so_long_that_its_notification_may_be_gone() {
+    let mut governed = overwritten().await;
+    governed.zookeeper.set_time_ms(3_600_000 + 16 * 60_000);
+    governed.led_by(2).await;
+    assert_eq!(governed.taken_over().await, [config(2, "new", "retention.ms", None)]);
 }
 
 #[tokio::test(start_paused = true)]
