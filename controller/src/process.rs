@@ -385,7 +385,7 @@ impl Controller {
                         Standing::of(&ordered).map(|it| it.left_alone(&ordered.image())).unwrap_or_default()
                     }),
                     uncompared: Arc::new(move || {
-                        Standing::of(&compared).into_iter().flat_map(|it| it.uncompared).map(NodeId).collect()
+                        Standing::uncompared_brokers(&compared).into_iter().map(NodeId).collect()
                     }),
                 };
                 let observed = Arc::<KraftLog>::clone(&log);

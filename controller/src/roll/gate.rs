@@ -49,7 +49,7 @@ impl Controller {
                 .whys(reasons_of(&status))
                 .next("`status` shows what the migration waits for"));
         }
-        let uncompared = Standing::of(&self.log).map(|standing| standing.uncompared).unwrap_or_default();
+        let uncompared = Standing::uncompared_brokers(&self.log);
         let mut report = RollReport::leaving_out(&image, status.brokers.keys().copied(), question, &left_out)
             .with_uncompared(&image, &uncompared)
             .waiting_also_for(self.lacks(&left_out));

@@ -185,7 +185,7 @@ impl Controller {
         let deadline = Instant::now() + order.within();
         loop {
             if self.left_out() != order.without {
-                let uncompared = Standing::of(&self.log).map(|standing| standing.uncompared).unwrap_or_default();
+                let uncompared = Standing::uncompared_brokers(&self.log);
                 Standing { proved: true, uncompared, ..self.standing(order.clone()) }.write(&self.log).await?;
             }
             let lacks = self.lacks_of_proof(order);

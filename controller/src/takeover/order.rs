@@ -6,6 +6,7 @@ use std::time::Duration;
 use metadata_core::brokers::{BrokerIncarnation, BrokerPresence};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
+use metadata_core::log::MetadataLog;
 use serde::{Deserialize, Serialize};
 use store_kraft::{KraftLog, StandingOrder};
 
@@ -89,6 +90,17 @@ impl Standing {
         Self::read(&log.standing_order()?)
     }
 
+    /// The brokers whose topic ids may never have been compared with the log's.
+    pub(crate) fn uncompared_brokers(log: &KraftLog) -> BTreeSet<i32> {
+        log.standing_order().map(|order| Self::uncompared_under(&order, &log.image())).unwrap_or_default()
+    }
+
+    /// An order that can't be read may leave out any broker.
+    fn uncompared_under(order: &StandingOrder, image: &MetadataImage) -> BTreeSet<i32> {
+        let with_replicas = || image.topics().tally().brokers().map(|id| id.0).collect();
+        Self::read(order).map_or_else(with_replicas, |standing| standing.uncompared)
+    }
+
     fn read(order: &StandingOrder) -> Option<Self> {
         serde_json::from_str(order.as_str()).ok()
     }
@@ -114,7 +126,7 @@ mod tests {
     use metadata_core::record::RegisterBrokerRecord;
 
     use super::*;
-    use crate::roll::testkit::image;
+    use crate::roll::testkit::{image, partition};
 
     #[test]
     fn a_broker_that_is_left_out_is_left_alone_until_it_is_restarted() {
@@ -126,6 +138,15 @@ mod tests {
             standing.left_alone(&image([run.into()])).contains(&NodeId(2))
         };
         assert_eq!([is_left_alone(50), is_left_alone(51)], [true, false]);
+    }
+
+    #[test]
+    fn an_order_that_cannot_be_read_leaves_every_broker_uncompared() {
+        let image = image([partition(0, &[1, 2], &[1, 2])]);
+        let readable = Standing::new(GoOrder { without: [2].into(), ..GoOrder::default() }, &BTreeMap::new());
+        assert_eq!(Standing::uncompared_under(&readable.written().unwrap(), &image), [2].into());
+        let of_a_newer_version = StandingOrder::new("{}".to_owned()).unwrap();
+        assert_eq!(Standing::uncompared_under(&of_a_newer_version, &image), [1, 2].into());
     }
 
     #[test]
