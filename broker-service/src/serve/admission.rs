@@ -31,8 +31,8 @@ const APPLICANT_KEPT: Duration = Duration::from_secs(300);
 /// How long a registration waits for its broker's next request for the log. Brokers ask twice a second.
 const ASKS_WITHIN: Duration = Duration::from_secs(2);
 
-/// How often a request that waits for the other one checks for it.
-pub(super) const ADMISSION_POLL: Duration = Duration::from_millis(20);
+/// How often it checks for that request.
+const ADMISSION_POLL: Duration = Duration::from_millis(20);
 
 /// A broker that asks for the log, and is not registered in KRaft mode.
 #[derive(Debug, Clone)]
@@ -67,6 +67,7 @@ fn check_kraft_mode(
     if may_read(image, id) {
         return Ok(());
     }
+    // The registrar refuses this too, but it may decide after the copy, whose topics the next rule has not seen.
     if image.zk_migration_state() == ZkMigrationState::PreMigration {
         return Err(RegistrationRefusal::NotBeforeTheCopy);
     }

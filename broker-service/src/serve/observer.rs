@@ -34,9 +34,9 @@ use metadata_core::log::LeaderAndEpoch;
 use metadata_core::uuid::Uuid;
 use store_kraft::fetch::{Fetched, FollowerEnd, ObservedLog, SnapshotPiece};
 use store_kraft::log::SnapshotId;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
-use super::admission::{ADMISSION_POLL, Admission, may_read};
+use super::admission::{Admission, may_read};
 use super::{Advertised, ServeOptions, now};
 use crate::convert::{broker, node, text, to_kafka, topic_name};
 use crate::error::KafkaError;
@@ -190,11 +190,12 @@ impl Observing {
             Ok(now) => now,
             Err(refusal) => return refused(refusal),
         };
+        let mut seen = Offset::ZERO;
         while !may_read(&self.log.image(), replica) {
-            if Instant::now() >= until {
-                return leads(data, now);
+            match timeout_at(until, self.log.committed(seen)).await {
+                Ok(Ok(end_offset)) if Instant::now() < until => seen = end_offset,
+                _ => return leads(data, now),
             }
-            sleep(ADMISSION_POLL).await;
         }
         let fetched = loop {
             match self.log.fetch(follower, BYTES_MAX).await {
