@@ -5,9 +5,11 @@
 
 use std::collections::BTreeSet;
 use std::ops::Deref;
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::decide::Decided;
+use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::TopicId;
 use metadata_core::image::{ConfigResource, MetadataImage};
 use metadata_core::log::MetadataLog;
@@ -388,4 +390,20 @@ async fn a_znode_that_can_not_be_written_stops_nothing_else() {
     cluster.by_a_client(What::Retention(3)).await;
     assert!(What::Retention(3).is_in(&cluster.image().await));
     assert_eq!(cluster.zookeeper.node("/controller_epoch").expect("the epoch").data, epoch, "it was claimed again");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_is_acknowledged_only_if_zookeepers_position_with_it_is_committed() {
+    let cluster = Cluster::new().await;
+    for (ms, is_committed) in [(2, true), (3, false)] {
+        let log = cluster.log.clone();
+        let writer = cluster.led().writer.clone().committing_watermarks(Arc::new(move |end_offset| {
+            assert!(What::Retention(ms).is_in(&log.image()) && end_offset == log.image().position().end_offset);
+            let committed =
+                is_committed.then_some(()).ok_or_else(|| Error::unknown(ErrorKind::Unavailable, "no quorum"));
+            Box::pin(async { committed })
+        }));
+        let decide = |_: &MetadataImage| Ok(Decided { records: vec![retention(ms).into()], answer: () });
+        assert_eq!(writer.write(WriteClass::Settings, decide).await.is_ok(), is_committed);
+    }
 }

@@ -235,16 +235,16 @@ fn a_listener_that_nobody_can_reach_is_named() {
 }
 
 #[test]
-fn a_broker_in_kraft_mode_has_caught_up_once_it_has_read_its_registration() {
-    let mut world = World::new();
-    world.ask(zk_request(1, 1)).unwrap();
+fn a_broker_in_kraft_mode_stays_fenced_until_it_has_read_its_registration() {
+    let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
+    world.ask(kraft_request(1, 1)).unwrap();
     world.settle();
-    let mut registered = world.view().registered(NodeId(1)).unwrap().as_ref().clone();
-    registered.is_migrating_zk_broker = false;
-    let epoch = registered.epoch;
-    let has_caught_up =
-        |offset| Heartbeat { metadata_offset: Offset(offset), ..heartbeat(epoch) }.has_caught_up(&registered);
-    assert_eq!([epoch.0 - 1, epoch.0].map(has_caught_up), [false, true]);
+    let epoch = world.epoch(1);
+    for (offset, is_fenced) in [(epoch.0 - 1, true), (epoch.0, false)] {
+        world.beat(1, Heartbeat { metadata_offset: Offset(offset), ..heartbeat(epoch) }).unwrap();
+        world.settle();
+        assert_eq!(world.registered(1), Some((is_fenced, false)), "at offset {offset}");
+    }
 }
 
 /// A broker's own registration replaces that of the watch, which only reports from then on.

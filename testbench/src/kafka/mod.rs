@@ -15,6 +15,7 @@ pub mod agree;
 mod classes;
 mod dump;
 mod install;
+pub(crate) mod log_dir;
 mod partitions;
 mod quorum;
 mod release;

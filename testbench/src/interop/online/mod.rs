@@ -33,7 +33,7 @@ use self::controllers::{Controllers, Listeners};
 use self::franz_go::FranzGo;
 pub use self::phase::Phase;
 use self::report::{PhaseReport, Report};
-use self::roll::{forget_metadata, governed_by_a_broker, present, restart, set_aside};
+use self::roll::{governed_by_a_broker, present, restart};
 use self::settings::Settings;
 pub use self::tour::{MessagesSeen, Tour, tour};
 use controller::failure::Failure;
@@ -47,6 +47,7 @@ use super::lab::{failed, raise_metadata_version};
 use super::rollback::tools::KafkaTools;
 use super::served::session_ended;
 use super::{ClusterSpec, Findings, Lab, ZkModeCluster};
+use crate::kafka::log_dir::{forget_metadata, set_aside};
 use crate::kafka::{KafkaServer, Properties, Release};
 
 const BROKERS: [i32; 3] = [0, 1, 2];

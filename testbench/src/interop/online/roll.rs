@@ -1,6 +1,5 @@
 //! Restarts brokers one by one, each with other settings, as an operator rolls a cluster.
 
-use std::path::Path;
 use std::time::Duration;
 
 use controller::failure::Failure;
@@ -11,9 +10,6 @@ use crate::interop::ZkModeCluster;
 use crate::interop::lab::failed;
 use crate::interop::rollback::tools::KafkaTools;
 use crate::interop::served::session_ended;
-
-/// A broker's own copy of the controllers' metadata log.
-const METADATA_LOG: &str = "__cluster_metadata-0";
 
 /// What a ZooKeeper-mode broker logs when it receives metadata (`state.change.logger`), followed by the controller's
 /// id.
@@ -68,28 +64,6 @@ pub(super) async fn governed_by_a_broker(cluster: &mut ZkModeCluster) -> Result<
 fn by_a_broker(line: &str) -> bool {
     let id = line.split_once(UPDATE).and_then(|(_, rest)| rest.split_whitespace().next());
     id.and_then(|id| id.parse::<i32>().ok()).is_some_and(|id| !IDS.contains(&id))
-}
-
-/// Deletes the metadata that a KRaft-mode broker has stored, as an operator does for a rollback.
-pub(super) fn forget_metadata(log_dir: &Path) -> Result<(), Failure> {
-    let folder = log_dir.join(METADATA_LOG);
-    match std::fs::remove_dir_all(&folder) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(Failure::failed(format!("can't remove {}", folder.display())).because(&error))
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Replicas that a broker has set aside because it found no such topic in the metadata. There should be none, because
-/// no topic is deleted while brokers are restarted.
-///
-/// # Errors
-/// The log directory can't be read.
-pub(super) fn set_aside(log_dir: &Path) -> Result<Vec<String>, Failure> {
-    let unread = |error| Failure::failed(format!("can't read {}", log_dir.display())).because(&error);
-    let entries = std::fs::read_dir(log_dir).and_then(Iterator::collect::<std::io::Result<Vec<_>>>).map_err(unread)?;
-    Ok(entries.iter().map(|it| it.path().display().to_string()).filter(|path| path.ends_with("-stray")).collect())
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use super::run::Run;
 use super::wait::STEP_MAX;
 use super::zookeeper::{Link, ZooKeeper};
 use crate::interop::lab::{failed, port};
+use crate::kafka::log_dir::{forget_metadata, set_aside};
 use crate::kafka::{Kafka, KafkaServer, Properties, Release, ServerSpec};
 
 /// A value of `zookeeper.session.timeout.ms` for scenarios that wait for the end of a running broker's session.
@@ -104,17 +105,12 @@ impl Broker {
 
     /// Deletes the metadata log that it has kept in KRaft mode.
     pub(crate) fn forget_metadata(&self) -> Result<(), Failure> {
-        let log = self.log_dirs[0].join(controller::PARTITION_DIR);
-        std::fs::remove_dir_all(&log).map_err(Failure::unwritten(&log))
+        forget_metadata(&self.log_dirs[0])
     }
 
     /// The replicas that it has set aside.
-    pub(crate) fn strays(&self) -> Vec<String> {
-        let entries = self.log_dirs.iter().filter_map(|dir| std::fs::read_dir(dir).ok()).flatten().flatten();
-        entries
-            .filter_map(|entry| entry.file_name().into_string().ok())
-            .filter(|name| name.ends_with("-stray"))
-            .collect()
+    pub(crate) fn strays(&self) -> Result<Vec<String>, Failure> {
+        Ok(self.log_dirs.iter().map(|dir| set_aside(dir)).collect::<Result<Vec<_>, _>>()?.concat())
     }
 
     fn launch_release(&mut self, kafka: &Kafka, file: Option<PathBuf>) -> Result<(), Failure> {

@@ -202,7 +202,7 @@ impl<'a> Cluster<'a> {
             .for_each(|(key, it)| file.set(key, it));
         file.write(&broker.kraft_mode_file()).map_err(Failure::unwritten(&broker.kraft_mode_file()))?;
         let has_started = broker.start_in_kraft_mode().await.is_ok();
-        let (strays, is_named) = (broker.strays(), self.controllers.has_logged(reason));
+        let (strays, is_named) = (broker.strays()?, self.controllers.has_logged(reason));
         let seen = format!("it {}; set aside: {strays:?}", if has_started { "runs" } else { "has given up" });
         let promise = "it is turned away, with a reason, and has set no replica aside";
         Ok(self.run.check(promise, !has_started && strays.is_empty() && is_named, seen))
