@@ -10,7 +10,8 @@ mod login;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use kafka_protocol::messages::{ApiVersionsResponse, ProduceRequest};
+use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, ProduceRequest};
 use kafka_protocol::protocol::Request as _;
 use metadata_core::id::NodeId;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -125,6 +126,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     let mut beyond: Option<Neighbour> = None;
     let mut login = Login::default();
     let mut versions = None;
+    let mut has_assumed_versions = false;
     loop {
         let frame = next_frame(&mut exchange.stream, exchange.idle_max).await.map_err(|error| error.to_string())?;
         let Some(frame) = frame else { return Ok(()) };
@@ -164,14 +166,18 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             caller.principal = super::gssapi::log_in(&mut exchange, heading, acceptor).await?;
             return answer_alone(exchange, caller, versions, service, neighbours).await;
         }
+        if has_assumed_versions {
+            // A broker that has come since may not support the version that the client has chosen.
+            return Ok(());
+        }
         let connected = match beyond.take() {
             Some(connected) => connected,
             None => match (neighbours.connect().await, &asked) {
                 (Ok(connected), _) => connected,
                 // The last live broker may be asking while it shuts down.
                 (Err(_), Some((heading, Request::ApiVersions(_)))) if !sasl || kerberos.is_some() => {
-                    let own = ApiVersionsResponse::default();
-                    exchange.answer(heading, &Response::ApiVersions(with_ours(own))).await?;
+                    has_assumed_versions = true;
+                    exchange.answer(heading, &Response::ApiVersions(with_ours(assumed_versions()))).await?;
                     continue;
                 }
                 (Err(why), _) => return Err(why),
@@ -211,10 +217,18 @@ fn is_ours(key: i16) -> bool {
     business(&key.to_be_bytes(), true) == Business::Controller
 }
 
+/// The versions to show while no broker can be asked: every request of Kafka's. A client retries after a closed connection,
+/// but a request that is not supported is fatal for a consumer or a transactional producer.
+fn assumed_versions() -> ApiVersionsResponse {
+    let any_version =
+        |key: ApiKey| ApiVersion::default().with_api_key(key as i16).with_max_version(key.valid_versions().max);
+    ApiVersionsResponse::default().with_api_keys(ApiKey::iter().map(any_version).collect())
+}
+
 /// The broker's versions, but ours for requests to a controller.
 fn with_ours(theirs: ApiVersionsResponse) -> ApiVersionsResponse {
     let mut all: Vec<_> = theirs.api_keys.iter().filter(|api| !is_ours(api.api_key)).cloned().collect();
-    all.extend(advertised().filter(|api| is_ours(api.api_key) || theirs.api_keys.is_empty()));
+    all.extend(advertised().filter(|api| is_ours(api.api_key)));
     all.sort_by_key(|api| api.api_key);
     theirs.with_api_keys(all)
 }

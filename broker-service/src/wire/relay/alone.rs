@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Message};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::{Neighbours, is_ours, with_ours};
+use super::{Neighbours, assumed_versions, is_ours, with_ours};
 use crate::convert::text;
 use crate::wire::connection::{Exchange, PendingRequest};
 use crate::wire::{Caller, Request, Response, Service};
@@ -32,7 +32,7 @@ pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
                 let mut theirs = match &versions {
                     Some(theirs) => theirs.clone(),
                     // The last live broker may be asking while it shuts down.
-                    None => neighbours.api_versions().await.unwrap_or_default(),
+                    None => neighbours.api_versions().await.unwrap_or_else(|_| assumed_versions()),
                 };
                 for api in theirs.api_keys.iter_mut().filter(|api| api.api_key == ApiKey::DescribeLogDirs as i16) {
                     api.max_version = api.max_version.min(DescribeLogDirsResponse::VERSIONS.max);

@@ -145,14 +145,27 @@ async fn what_there_is_to_ask_is_what_both_can_do() {
         ApiVersionsResponse::default().with_api_keys(all).encode(&mut body, 3).unwrap();
         (key == ApiVersionsRequest::KEY).then(|| body.to_vec())
     };
-    for (neighbours, metadata) in [(One(broker(theirs).await), Some(12)), (One(0), None)] {
-        let (mut client, _, _relaying) = Client::of(neighbours, false);
-        let answer = client.ask(&ApiVersionsRequest::default(), 3).await.unwrap();
-        let answer = ApiVersionsResponse::decode(&mut Bytes::from(answer), 3).unwrap();
-        let max = |key: i16| answer.api_keys.iter().find(|api| api.api_key == key).map(|api| api.max_version);
-        assert_eq!([max(3), max(19), max(56), max(7)], [metadata, Some(7), Some(3), Some(3)]);
-        assert_eq!(max(62), metadata.map_or(max(62), |_| None), "registrations go to another listener");
+    let (mut client, _, _relaying) = Client::of(One(broker(theirs).await), false);
+    let answer = client.ask(&ApiVersionsRequest::default(), 3).await.unwrap();
+    let answer = ApiVersionsResponse::decode(&mut Bytes::from(answer), 3).unwrap();
+    let max = |key: i16| answer.api_keys.iter().find(|api| api.api_key == key).map(|api| api.max_version);
+    assert_eq!([max(3), max(19), max(56), max(7)], [Some(12), Some(7), Some(3), Some(3)]);
+    assert_eq!(max(62), None, "registrations go to another listener");
+}
+
+#[tokio::test]
+async fn while_no_broker_runs_a_client_is_disconnected_and_never_told_that_its_request_is_not_supported() {
+    let (mut client, _, relaying) = Client::of(One(0), false);
+    let answer = client.ask(&ApiVersionsRequest::default(), 3).await.unwrap();
+    let answer = ApiVersionsResponse::decode(&mut Bytes::from(answer), 3).unwrap();
+    let max = |key: i16| answer.api_keys.iter().find(|api| api.api_key == key).map(|api| api.max_version);
+    assert_eq!([max(19), max(56), max(7)], [Some(7), Some(3), Some(3)]);
+    for key in [ApiKey::Metadata, ApiKey::FindCoordinator, ApiKey::InitProducerId] {
+        assert!(max(key as i16) >= Some(4), "{key:?}");
     }
+    assert!(client.ask(&AlterPartitionRequest::default(), 3).await.is_some());
+    assert_eq!(client.ask(&FindCoordinatorRequest::default(), 3).await, None);
+    assert_eq!(relaying.await.unwrap(), Ok(()), "no broker is tried with versions that it has not named");
 }
 
 #[tokio::test]
