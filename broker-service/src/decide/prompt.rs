@@ -10,7 +10,7 @@
 //!
 //! | the broker | its prompt |
 //! | --- | --- |
-//! | leads a partition that is fully in sync, and has more replicas than its `min.insync.replicas` | one follower leaves that ISR |
+//! | leads a partition that is fully in sync, and has more replicas than its `min.insync.replicas`, and more than two | one follower leaves that ISR |
 //! | leads none, or its `min.insync.replicas` is unknown | it leads a partition of a new, empty topic, whose follower is not in the ISR yet |
 //!
 //! No leader moves. The topic is only the second choice, because clients and monitoring can see it.
@@ -27,6 +27,10 @@ use super::partition::{PartitionChange, new_directories};
 
 /// How many replicas must be in sync for a write with `acks=all`: a config of topics and of brokers.
 pub const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+
+/// The fewest replicas that a prompt leaves in an ISR, whatever `min.insync.replicas` allows. With one, a failure of the
+/// leader at that moment would take the partition offline, and its newest messages would have no second copy.
+const IN_SYNC_MIN: usize = 2;
 
 /// The names of the topics that prompts create begin with this. The rest comes from the topic's id, so that a directory
 /// that an earlier attempt left on a broker is never taken for a replica.
@@ -57,7 +61,8 @@ pub fn prompts(
         let Some((&leader, &of_broker)) = now.leader.and_then(|leader| searching.get_key_value(&leader)) else {
             continue;
         };
-        let has_spare = min_in_sync(fitness.image, place.topic_id, of_broker).is_some_and(|min| now.isr.len() > min);
+        let has_spare = min_in_sync(fitness.image, place.topic_id, of_broker)
+            .is_some_and(|min| now.isr.len() > min.max(IN_SYNC_MIN));
         if has_spare && let Some(record) = shrink_isr(fitness, place, now, followers) {
             searching.remove(&leader);
             decided.answer.insert(leader);
@@ -177,7 +182,7 @@ mod tests {
         // The partition, a config, the broker's own minimum, the followers, the ISR afterwards, and whether a topic is
         // made.
         type Row<'a> = (&'a str, PartitionRecord, Option<MetadataRecord>, Option<usize>, &'a [i32], &'a [i32], bool);
-        let rows: [Row<'_>; 12] = [
+        let rows: [Row<'_>; 13] = [
             ("one to spare", full(), None, Some(2), all, &[1, 2], false),
             ("the broker needs all", full(), None, Some(3), all, all, true),
             ("the topic needs all", full(), of_topic("3"), Some(1), all, all, true),
@@ -186,6 +191,7 @@ mod tests {
             ("a config can't be read", full(), of_topic("many"), Some(1), all, all, true),
             ("the broker's minimum is unknown", full(), None, None, all, all, true),
             ("two replicas, and two are needed", partition(0, &[1, 2], &[1, 2], 1), None, Some(2), all, &[1, 2], true),
+            ("two replicas, and one is needed", partition(0, &[1, 2], &[1, 2], 1), None, Some(1), all, &[1, 2], true),
             ("an earlier prompt was not undone", partition(0, all, &[1, 2], 1), None, Some(1), all, &[1, 2], true),
             ("it leads nothing", partition(0, all, all, 2), None, Some(1), all, all, true),
             ("broker 3 might not come back", full(), None, Some(2), &[1, 2], &[1, 3], false),
