@@ -198,8 +198,17 @@ impl MetadataWriter {
         wait_max: Duration,
         decide: impl Fn(&MetadataImage) -> Result<Decided<A>, KafkaError>,
     ) -> Result<A, KafkaError> {
-        let written = self.try_write(class, wait_max, decide).await;
-        written.map(|written| written.answer).map_err(|why| {
+        Ok(self.write_for_client(class, wait_max, decide).await?.answer)
+    }
+
+    /// [`Self::try_write`] with the error that a client gets.
+    pub(crate) async fn write_for_client<A>(
+        &self,
+        class: WriteClass,
+        wait_max: Duration,
+        decide: impl Fn(&MetadataImage) -> Result<Decided<A>, KafkaError>,
+    ) -> Result<Written<A>, KafkaError> {
+        self.try_write(class, wait_max, decide).await.map_err(|why| {
             if matches!(why, NotWritten::Log(_) | NotWritten::Overtaken) {
                 tracing::warn!(error = migration::error_chain(&why), "a change was not written");
             }

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
 
 use metadata_core::id::{NodeId, Offset};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
+use super::queue::Queue;
 use super::{OfflineReplicas, Open};
 
 /// What a broker has accepted under the current claim of ZooKeeper.
@@ -48,12 +50,27 @@ pub struct Deliveries {
 impl Deliveries {
     /// The state of each broker that currently gets requests.
     pub fn now(&self) -> BTreeMap<NodeId, Delivery> {
-        let Some(brokers) = self.brokers.upgrade() else { return BTreeMap::new() };
-        let queues: Vec<_> = {
-            let brokers = brokers.lock().unwrap_or_else(PoisonError::into_inner);
-            brokers.iter().map(|(id, open)| (*id, Arc::clone(&open.queue))).collect()
-        };
         let trouble = |id| self.troubles.as_ref()?.borrow().get(&id).cloned();
-        queues.into_iter().map(|(id, queue)| (id, Delivery { trouble: trouble(id), ..queue.delivery() })).collect()
+        self.queues()
+            .into_iter()
+            .map(|(id, queue)| (id, Delivery { trouble: trouble(id), ..queue.delivery() }))
+            .collect()
+    }
+
+    /// Returns once the brokers know the log up to `end` (exclusive), or after `wait_max`. A broker that is already
+    /// further behind than that is not waited for.
+    pub(crate) async fn wait_until_told(&self, end: Offset, wait_max: Duration) {
+        let deadline = Instant::now() + wait_max;
+        for (_, queue) in self.queues() {
+            let behind_since = queue.delivery().unanswered.map(|oldest| oldest.since);
+            let deadline = behind_since.map_or(deadline, |since| deadline.min(since + wait_max));
+            drop(timeout_at(deadline, queue.wait_for_answers(end)).await);
+        }
+    }
+
+    fn queues(&self) -> Vec<(NodeId, Arc<Queue>)> {
+        let Some(brokers) = self.brokers.upgrade() else { return Vec::new() };
+        let brokers = brokers.lock().unwrap_or_else(PoisonError::into_inner);
+        brokers.iter().map(|(id, open)| (*id, Arc::clone(&open.queue))).collect()
     }
 }

@@ -18,6 +18,7 @@ pub(super) struct Queue {
     inner: Mutex<Inner>,
     max: usize,
     news: Notify,
+    answers: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -44,7 +45,7 @@ impl Queue {
     /// An empty queue. `taken`: the offset up to which the broker has accepted everything from another controller.
     pub(super) fn new(max: usize, taken: Option<Offset>) -> Self {
         let inner = Inner { taken, knows_everything: taken.is_some(), ..Inner::default() };
-        Self { inner: Mutex::new(inner), max, news: Notify::new() }
+        Self { inner: Mutex::new(inner), max, news: Notify::new(), answers: Notify::new() }
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -109,7 +110,19 @@ impl Queue {
             // One change may take several requests.
             if inner.requests.front().is_none_or(|next| next.unanswered.end != unanswered.end) {
                 inner.taken = Some(unanswered.end);
+                self.answers.notify_waiters();
             }
+        }
+    }
+
+    /// Returns once the broker has answered every request about the log up to `end` (exclusive).
+    pub(super) async fn wait_for_answers(&self, end: Offset) {
+        loop {
+            let answered = self.answers.notified();
+            if self.inner().taken >= Some(end) {
+                return;
+            }
+            answered.await;
         }
     }
 

@@ -99,6 +99,23 @@ async fn requests_come_in_order_one_at_a_time_and_errors_stop_nothing() {
 }
 
 #[tokio::test]
+async fn a_change_is_told_once_all_its_requests_are_answered_and_a_silent_broker_is_given_up() {
+    let (listener, channel) = broker().await;
+    channel.open(&receiver(listener.local_addr().unwrap().port()), Some(Offset(3))).await.unwrap();
+    let deliveries = channel.deliveries();
+    channel.send(NodeId(1), vec![request(1), request(2)], Offset(5)).await.unwrap();
+    let (mut stream, _) = listener.accept().await.unwrap();
+    let mut told = std::pin::pin!(deliveries.wait_until_told(Offset(5), Duration::from_secs(3_600)));
+    for _ in 0..2 {
+        let (id, _) = asked(&mut stream).await.unwrap();
+        assert!(tokio::time::timeout(Duration::ZERO, &mut told).await.is_err());
+        answer(&mut stream, id, 0).await;
+    }
+    tokio::time::timeout(Duration::from_secs(60), told).await.unwrap();
+    deliveries.wait_until_told(Offset(6), Duration::from_millis(1)).await;
+}
+
+#[tokio::test]
 async fn what_was_not_answered_comes_again_on_a_new_connection() {
     let (listener, channel) = broker().await;
     channel.send(NodeId(1), vec![request(1), request(2)], Offset(0)).await.unwrap();

@@ -28,6 +28,7 @@ use migration::gate::WriteClass;
 use self::mutations::MutationBuckets;
 use super::now;
 use super::partitions::{UncleanElections, alive};
+use crate::channel::Deliveries;
 use crate::convert::text;
 use crate::decide::authorize::{Action, Authorizer, Operation};
 use crate::decide::create_topics::TopicDefaults;
@@ -37,7 +38,10 @@ use crate::decide::tokens::{EXPIRY_CHECK_DEFAULT, TokenSettings, sweep};
 use crate::decide::{Decided, features};
 use crate::error::{KafkaError, Refused};
 use crate::wire::Caller;
-use crate::write::MetadataWriter;
+use crate::write::{MetadataWriter, Written};
+
+/// How long a response waits for brokers in ZooKeeper mode to learn of its change. It usually takes milliseconds.
+const TOLD_WITHIN: Duration = Duration::from_secs(1);
 
 /// How clients' requests are answered: the settings of a Kafka controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,6 +90,7 @@ pub(super) struct Admin {
     log: Arc<dyn MetadataLog>,
     migration: MigrationHandle,
     writer: MetadataWriter,
+    deliveries: Deliveries,
     options: AdminOptions,
     mutations: MutationBuckets,
 }
@@ -95,10 +100,11 @@ impl Admin {
         log: Arc<dyn MetadataLog>,
         migration: MigrationHandle,
         writer: MetadataWriter,
+        deliveries: Deliveries,
         options: AdminOptions,
     ) -> Self {
         let mutations = MutationBuckets::new(options.mutation_burst);
-        Self { log, migration, writer, options, mutations }
+        Self { log, migration, writer, deliveries, options, mutations }
     }
 
     /// Whether the caller may do this.
@@ -137,7 +143,7 @@ impl Admin {
     ) -> Result<A, KafkaError> {
         // Validation does not need ZooKeeper.
         let class = if validate_only { WriteClass::Administrative } else { WriteClass::Settings };
-        self.write(class, i32::MAX, validate_only, decide).await
+        Ok(self.write(class, i32::MAX, validate_only, decide).await?.answer)
     }
 
     /// The same for topics and partitions, for a client that specifies a timeout.
@@ -147,7 +153,17 @@ impl Admin {
         validate_only: bool,
         decide: impl Fn(&ClusterFitness<'_>) -> Result<Decided<A>, KafkaError>,
     ) -> Result<A, KafkaError> {
-        self.write(WriteClass::Administrative, timeout_ms, validate_only, decide).await
+        let written = self.write(WriteClass::Administrative, timeout_ms, validate_only, decide).await?;
+        Ok(self.answer_once_told(written).await)
+    }
+
+    /// In ZooKeeper mode the controller answers once it has the change in its own metadata cache, which the other brokers
+    /// get at the same moment (`DelayedCreatePartitions`). So clients are used to finding a new topic at once.
+    async fn answer_once_told<A>(&self, written: Written<A>) -> A {
+        if written.records > 0 {
+            self.deliveries.wait_until_told(written.end.end_offset, TOLD_WITHIN).await;
+        }
+        written.answer
     }
 
     async fn write<A>(
@@ -156,7 +172,7 @@ impl Admin {
         timeout_ms: i32,
         validate_only: bool,
         decide: impl Fn(&ClusterFitness<'_>) -> Result<Decided<A>, KafkaError>,
-    ) -> Result<A, KafkaError> {
+    ) -> Result<Written<A>, KafkaError> {
         let decide = |image: &MetadataImage| {
             let there = alive(&self.migration, image);
             let decided = decide(&ClusterFitness { image, in_zookeeper: Some(&there) })?;
@@ -164,7 +180,7 @@ impl Admin {
             Ok(Decided { records, answer: decided.answer })
         };
         let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or_default());
-        self.writer.write_within(class, timeout, decide).await
+        self.writer.write_for_client(class, timeout, decide).await
     }
 
     pub(super) async fn update_features(

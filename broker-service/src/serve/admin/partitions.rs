@@ -18,7 +18,6 @@ use migration::gate::WriteClass;
 
 use super::{Admin, told};
 use crate::convert::{brokers, node, topic_name};
-use crate::decide::Decided;
 use crate::decide::elect_leaders::{Wanted, elect_leaders};
 use crate::decide::elections::ClusterFitness;
 use crate::decide::reassign::{Reassignment, reassign};
@@ -105,14 +104,10 @@ impl Admin {
                 topics.iter().flat_map(|it| it.partitions.iter().map(|partition| (it.topic.to_string(), *partition)));
             partitions.map(|(topic, partition)| (topic, PartitionId(partition))).collect()
         });
-        let decide = |image: &_| {
-            let there = super::alive(&self.migration, image);
-            let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
-            let Decided { records, answer } = elect_leaders(&fitness, wanted, named.as_deref());
-            Ok(Decided { records, answer })
-        };
-        // Partitions may be unavailable, so this must not wait.
-        let outcomes = self.writer.write(WriteClass::LeaderAndIsr, decide).await?;
+        let decide = |fitness: &ClusterFitness<'_>| Ok(elect_leaders(fitness, wanted, named.as_deref()));
+        // Partitions may be unavailable, so this must not wait at the gate.
+        let outcomes =
+            self.answer_once_told(self.write(WriteClass::LeaderAndIsr, i32::MAX, false, decide).await?).await;
         let mut results: Vec<ReplicaElectionResult> = Vec::new();
         for (topic, partition, outcome) in outcomes {
             let (code, message) = told(&outcome);
