@@ -89,11 +89,13 @@ impl Actor {
             return self.repair_by_sync(false).await;
         };
         let op = &planned.op;
-        if self.shared.is_none() || !matches!(Place::of(op.path()), Place::Topic(_) | Place::TopicConfig(_)) {
+        if self.shared.is_some() && matches!(Place::of(op.path()), Place::Topic(_) | Place::TopicConfig(_)) {
             // Where brokers create topics this is expected, and not worth an operator's attention.
+            tracing::debug!(znode = %op.path(), %code, twice, "a broker has written it first");
+        } else {
             self.saw_foreign_write();
+            tracing::warn!(znode = %op.path(), %code, twice, "a foreign write conflicts with the chain");
         }
-        tracing::warn!(znode = %op.path(), %code, twice, "a foreign write conflicts with the chain");
         if **op.path() == *path::PRODUCER_IDS && code == ZkCode::BadVersion {
             return self.others_hand_out_producer_ids().await;
         }
