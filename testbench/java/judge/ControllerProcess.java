@@ -12,6 +12,7 @@ import java.util.concurrent.TimeUnit;
 /** One of our controllers: a process, which may be killed and restarted. */
 final class ControllerProcess {
     static final String PROGRAM = System.getProperty("judge.controller");
+    private static final long POLL_MS = 20, READY_MAX_MS = 30_000;
 
     final int nodeId;
     private final List<String> command;
@@ -22,7 +23,7 @@ final class ControllerProcess {
         this.nodeId = nodeId;
         this.log = log;
         // Kill the controller whenever this virtual machine ends, for whatever reason.
-        command = new ArrayList<>(List.of("setpriv", "--pdeathsig", "KILL", PROGRAM, "kraft-controller", "--json"));
+        command = new ArrayList<>(List.of("setpriv", "--pdeathsig", "KILL", PROGRAM));
         command.addAll(arguments);
     }
 
@@ -36,7 +37,26 @@ final class ControllerProcess {
         for (String line = said.readLine(); line != null; line = said.readLine()) {
             if (line.contains("\"cluster_id\"")) return;
         }
-        throw new IOException("a controller did not start: " + Files.readString(log));
+        throw new IOException("a controller did not start: " + readLog());
+    }
+
+    /** Waits until {@code migrate} is ready for {@code go}; fails with its reason if it refuses the brokers. */
+    void awaitChecks() throws IOException {
+        long until = System.currentTimeMillis() + READY_MAX_MS;
+        for (String said = ""; !said.contains("zk2kraft go"); said = readLog()) {
+            if (said.contains("can't be served") || System.currentTimeMillis() > until) {
+                throw new IOException("refused: " + said.lines().reduce("", (earlier, later) -> later));
+            }
+            try {
+                if (process.waitFor(POLL_MS, TimeUnit.MILLISECONDS)) throw new IOException("a controller did not start: " + readLog());
+            } catch (InterruptedException error) {
+                throw new IOException(error);
+            }
+        }
+    }
+
+    String readLog() throws IOException {
+        return Files.readString(log);
     }
 
     /** Sends a signal, given by name, to the process. */

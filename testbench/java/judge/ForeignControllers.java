@@ -88,7 +88,7 @@ public final class ForeignControllers {
         port = ports.get(nodeId);
     }
 
-    private static int freePort() throws IOException {
+    static int freePort() throws IOException {
         try (ServerSocket free = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
             return free.getLocalPort();
         }
@@ -137,7 +137,7 @@ public final class ForeignControllers {
         Map<Integer, Integer> among = new TreeMap<>();
         for (int id : ports.keySet()) among.put(id, freePort());
         for (int id : ports.keySet()) {
-            List<String> arguments = new ArrayList<>(List.of("--broker-listener", "127.0.0.1:" + ports.get(id), "--broker-voters", voters(ports),
+            List<String> arguments = new ArrayList<>(List.of("kraft-controller", "--json", "--broker-listener", "127.0.0.1:" + ports.get(id), "--broker-voters", voters(ports),
                 "--node-id", "" + id, "--data-dir", directory(id), "--cluster-id", clusterId, "--config", file.toString(),
                 "--metadata-version", metadataVersion));
             if (COUNT > 1) arguments.addAll(List.of("--quorum-voters", voters(among)));
@@ -203,6 +203,10 @@ public final class ForeignControllers {
         isStopped = true;
         running = null;
         members.forEach(ControllerProcess::stop);
+        delete(folder);
+    }
+
+    static void delete(Path folder) {
         try (var all = Files.walk(folder)) {
             all.sorted(Comparator.reverseOrder()).forEach(path -> path.toFile().delete());
         } catch (IOException error) {

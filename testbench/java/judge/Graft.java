@@ -5,32 +5,106 @@ import static net.bytebuddy.matcher.ElementMatchers.named;
 import static net.bytebuddy.matcher.ElementMatchers.takesArguments;
 
 import java.util.Properties;
+import kafka.server.KafkaBroker;
 import net.bytebuddy.agent.ByteBuddyAgent;
 import net.bytebuddy.agent.builder.AgentBuilder;
 import net.bytebuddy.asm.Advice;
+import net.bytebuddy.description.method.MethodDescription;
+import net.bytebuddy.description.type.TypeDescription;
 import net.bytebuddy.implementation.bytecode.assign.Assigner;
+import net.bytebuddy.matcher.ElementMatcher;
 import org.apache.kafka.common.security.auth.SecurityProtocol;
 import org.apache.kafka.server.common.MetadataVersion;
 
-/** Makes Kafka's test harness use our controller wherever it would start one of Kafka's. */
+/** Makes Kafka's test harness use our controller wherever it would use one of Kafka's. */
 final class Graft {
     private Graft() { }
 
     static void install() {
-        new AgentBuilder.Default()
-            .disableClassFormatChanges()
-            .type(hasSuperType(named("kafka.server.QuorumTestHarness")))
-            .transform((type, description, loader, module, domain) -> type
-                .visit(Advice.to(Quorum.class).on(named("newKRaftQuorum").and(takesArguments(Properties.class))))
-                .visit(Advice.to(Version.class).on(named("metadataVersion")))
-                .visit(Advice.to(Plain.class).on(named("controllerListenerSecurityProtocol"))))
-            .type(named("org.junit.jupiter.api.AssertionUtils"))
-            .transform((type, description, loader, module, domain) -> type
-                .visit(Advice.to(Sentences.class).on(named("objectsAreEqual"))))
-            .type(named("org.junit.jupiter.api.AssertTrue"))
-            .transform((type, description, loader, module, domain) -> type
-                .visit(Advice.to(Complaints.class).on(named("assertTrue").and(takesArguments(boolean.class, String.class)))))
-            .installOn(ByteBuddyAgent.install());
+        AgentBuilder agent = new AgentBuilder.Default().disableClassFormatChanges();
+        agent = BrokerMode.IS_ZOOKEEPER ? forZooKeeperMode(agent) : forKRaftMode(agent);
+        if (ForeignControllers.isWanted()) {
+            agent = advise(agent, named("org.junit.jupiter.api.AssertionUtils"), named("objectsAreEqual"), Sentences.class);
+            agent = advise(agent, named("org.junit.jupiter.api.AssertTrue"), named("assertTrue").and(takesArguments(boolean.class, String.class)),
+                Complaints.class);
+        }
+        agent.installOn(ByteBuddyAgent.install());
+    }
+
+    private static AgentBuilder forKRaftMode(AgentBuilder agent) {
+        ElementMatcher<TypeDescription> harness = hasSuperType(named("kafka.server.QuorumTestHarness"));
+        agent = advise(agent, harness, named("newKRaftQuorum").and(takesArguments(Properties.class)), Quorum.class);
+        agent = advise(agent, harness, named("metadataVersion"), Version.class);
+        return advise(agent, harness, named("controllerListenerSecurityProtocol"), Plain.class);
+    }
+
+    private static AgentBuilder forZooKeeperMode(AgentBuilder agent) {
+        ElementMatcher<TypeDescription> harness = named("kafka.integration.KafkaServerTestHarness");
+        agent = advise(agent, named("kafka.server.KafkaServer"), named("startup"), BrokerStart.class);
+        agent = advise(agent, harness, named("createBrokers"), HarnessStart.class);
+        agent = advise(agent, named("kafka.utils.TestUtils$"), named("waitUntilBrokerMetadataIsPropagated"), LiveBrokers.class);
+        agent = advise(agent, harness, named("getController"), ControllerBroker.class);
+        return advise(agent, named("kafka.server.BaseRequestTest"), named("controllerSocketServer"), ControllerSockets.class);
+    }
+
+    private static AgentBuilder advise(AgentBuilder agent, ElementMatcher<TypeDescription> types, ElementMatcher<MethodDescription> methods, Class<?> advice) {
+        return agent.type(types).transform((type, description, loader, module, domain) -> type.visit(Advice.to(advice).on(methods)));
+    }
+
+    /** Reports a broker in ZooKeeper mode that has started. */
+    static final class BrokerStart {
+        @Advice.OnMethodExit
+        static void exit(@Advice.This Object broker) {
+            Takeover.brokerHasStarted(broker);
+        }
+    }
+
+    /** Delays the takeover until the harness has started all its brokers. */
+    static final class HarnessStart {
+        @Advice.OnMethodEnter
+        static void enter() {
+            Takeover.harnessStarts();
+        }
+
+        @Advice.OnMethodExit
+        static void exit() {
+            Takeover.harnessHasStarted();
+        }
+    }
+
+    /** Replaces the wait for brokers to know each other. */
+    static final class LiveBrokers {
+        @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class)
+        static boolean enter(@Advice.Argument(0) scala.collection.Seq<KafkaBroker> brokers, @Advice.Argument(1) long timeoutMs) throws InterruptedException {
+            Takeover.awaitEachOther(brokers, timeoutMs);
+            return true;
+        }
+    }
+
+    /** Replaces the broker that is the controller. */
+    static final class ControllerBroker {
+        @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class)
+        static Object enter() {
+            return Takeover.controllerBroker();
+        }
+
+        @Advice.OnMethodExit
+        static void exit(@Advice.Enter Object ours, @Advice.Return(readOnly = false, typing = Assigner.Typing.DYNAMIC) Object broker) {
+            if (ours != null) broker = ours;
+        }
+    }
+
+    /** Sends the requests that a test has for the controller to ours. */
+    static final class ControllerSockets {
+        @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class)
+        static Object enter() {
+            return Takeover.controllerSockets();
+        }
+
+        @Advice.OnMethodExit
+        static void exit(@Advice.Enter Object ours, @Advice.Return(readOnly = false, typing = Assigner.Typing.DYNAMIC) Object sockets) {
+            if (ours != null) sockets = ours;
+        }
     }
 
     /** Treats two messages as equal if only their wording differs. */

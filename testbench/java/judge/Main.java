@@ -11,7 +11,7 @@ public final class Main {
     private Main() { }
 
     public static void main(String[] arguments) throws Exception {
-        if (ForeignControllers.isWanted()) Graft.install();
+        if (ForeignControllers.isWanted() || BrokerMode.IS_ZOOKEEPER) Graft.install();
         Disturbance.begin();
         var request = LauncherDiscoveryRequestBuilder.request()
             .configurationParameter("junit.jupiter.extensions.autodetection.enabled", "true");

@@ -6,6 +6,8 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.TestSource;
 import org.junit.platform.engine.support.descriptor.ClassSource;
@@ -55,11 +57,13 @@ final class Results implements TestExecutionListener, AutoCloseable {
         out.println(String.join("\t", type, method, line(test.getDisplayName()), outcome, millis, line(reason), line(Wording.noted())));
     }
 
-    /** The error, and its causes. */
+    /** The error, its first cause, and the lines of the test that it came from. */
     private static String reason(Throwable thrown) {
         Throwable cause = thrown;
         while (cause.getCause() != null && cause.getCause() != cause) cause = cause.getCause();
-        return cause == thrown ? thrown.toString() : thrown + ", since " + cause;
+        String lines = Stream.of(thrown.getStackTrace()).filter(frame -> frame.getClassName().endsWith("Test")).limit(2)
+            .map(frame -> frame.getFileName() + ":" + frame.getLineNumber()).collect(Collectors.joining(" "));
+        return (lines.isEmpty() ? "" : lines + ": ") + (cause == thrown ? thrown.toString() : thrown + ", since " + cause);
     }
 
     private static String line(String text) {

@@ -43,6 +43,7 @@ import org.apache.kafka.common.requests.IncrementalAlterConfigsRequest;
 import org.apache.kafka.common.requests.IncrementalAlterConfigsResponse;
 import org.apache.kafka.controller.Controller;
 import org.apache.kafka.controller.ResultOrError;
+import org.apache.kafka.metadata.BrokerState;
 import org.apache.kafka.raft.LeaderAndEpoch;
 import org.apache.kafka.raft.LogOffsetMetadata;
 import org.apache.kafka.raft.ReplicatedLog;
@@ -102,7 +103,7 @@ final class StandIn {
     }
 
     @SuppressWarnings("unchecked")
-    private static <T> T mock(Class<?> type, Map<String, Function<InvocationOnMock, Object>> known) {
+    static <T> T mock(Class<?> type, Map<String, Function<InvocationOnMock, Object>> known) {
         return (T) Mockito.mock(type, call -> {
             String name = call.getMethod().getName();
             if (known.containsKey(name)) return known.get(name).apply(call);
@@ -132,10 +133,13 @@ final class StandIn {
         return answer.data().topics().get(0).partitions().get(0).highWatermark();
     }
 
+    static boolean isRunning(KafkaBroker broker) {
+        return broker.brokerState() == BrokerState.RUNNING;
+    }
+
     private BrokerServer broker() {
         for (KafkaBroker one : controller.brokers) {
-            // 3 is RUNNING.
-            if (one instanceof BrokerServer broker && broker.brokerState().value() == 3) return broker;
+            if (one instanceof BrokerServer broker && isRunning(broker)) return broker;
         }
         throw new IllegalStateException("there is no running broker");
     }

@@ -1,6 +1,7 @@
 //! `cargo xtask interop`: Apache Kafka checks what we write, and we read what Kafka wrote.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use clap::Subcommand;
@@ -81,6 +82,14 @@ struct KafkaTestsArgs {
     /// The controllers to test with; may be repeated, to run one after another
     #[arg(long, value_name = "WHOSE", default_value = "ours")]
     controllers: Vec<Judged>,
+
+    /// Run the tests whose brokers are in ZooKeeper mode: our controller takes them over when they have started
+    #[arg(long, conflicts_with_all = ["tls", "kill_leaders", "pause_leaders"])]
+    zookeeper_mode: bool,
+
+    /// Run this many classes at the same time
+    #[arg(long, value_name = "N", default_value = "1")]
+    jobs: NonZeroUsize,
 
     /// Have brokers authenticate to our controllers, over TLS
     #[arg(long)]
@@ -316,6 +325,8 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         Some(Command::KafkaTests(args)) => KafkaTestsOptions {
             classes: args.classes.clone(),
             judged: args.controllers.clone(),
+            zookeeper_mode: args.zookeeper_mode,
+            jobs: args.jobs.get(),
             tls: args.tls,
             kill_leaders: args.kill_leaders,
             pause_leaders: args.pause_leaders,

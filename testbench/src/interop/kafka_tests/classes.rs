@@ -1,8 +1,9 @@
-//! The list of test classes in `data/kafka-tests.tsv`.
+//! The lists of test classes in `data/`, one for each mode of the brokers.
 
 use std::collections::BTreeMap;
 
-const TABLE: &str = include_str!("../../../data/kafka-tests.tsv");
+const KRAFT_MODE: &str = include_str!("../../../data/kafka-tests.tsv");
+const ZOOKEEPER_MODE: &str = include_str!("../../../data/kafka-tests-zookeeper-mode.tsv");
 
 /// Small classes that test decisions of the controller. They take a few minutes, for CI.
 pub(super) const QUICK: [&str; 4] = [
@@ -12,18 +13,27 @@ pub(super) const QUICK: [&str; 4] = [
     "kafka.server.DeleteTopicsRequestTest",
 ];
 
-/// Every class of Kafka's that its harness can run with a controller. For each class, the tests that can't be applied
-/// to a controller that is not written in Java, by method, with the reason.
-pub(super) fn classes() -> BTreeMap<&'static str, BTreeMap<&'static str, &'static str>> {
-    let mut classes: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
-    for line in TABLE.lines().skip(1) {
+/// Why a test may fail with our controller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Exception {
+    /// It can't test a controller that is not one of Kafka's Java objects, or has a cluster that we refuse.
+    NotApplicable(&'static str),
+    /// It shows a difference that `docs/duties.md` announces.
+    Differs(&'static str),
+}
+
+/// The exceptions of a class, by method; `*` stands for every method.
+pub(super) type Exceptions = BTreeMap<&'static str, Exception>;
+
+/// Every class of Kafka's that has tests with brokers in this mode.
+pub(super) fn classes(zookeeper_mode: bool) -> BTreeMap<&'static str, Exceptions> {
+    let mut classes: BTreeMap<_, Exceptions> = BTreeMap::new();
+    for line in if zookeeper_mode { ZOOKEEPER_MODE } else { KRAFT_MODE }.lines().skip(1) {
         let mut columns = line.split('\t');
         let mut next = || columns.next().unwrap_or_default();
-        let (class, method, why) = (next(), next(), next());
-        let exceptions = classes.entry(class).or_default();
-        if !method.is_empty() {
-            exceptions.insert(method, why);
-        }
+        let (class, methods, why) = (next(), next(), next());
+        let exception = why.strip_prefix("differs: ").map_or(Exception::NotApplicable(why), Exception::Differs);
+        classes.entry(class).or_default().extend(methods.split_whitespace().map(|method| (method, exception)));
     }
     classes
 }
@@ -34,9 +44,11 @@ mod tests {
 
     #[test]
     fn every_exception_has_a_reason_and_the_quick_ones_are_among_all() {
-        let classes = classes();
-        assert!(classes.len() > 90);
-        assert!(classes.values().flatten().all(|(_, why)| !why.is_empty()));
-        assert!(QUICK.iter().all(|class| classes.contains_key(class)));
+        for classes in [false, true].map(classes) {
+            assert!(classes.len() > 90);
+            let has_reason = |(Exception::NotApplicable(why) | Exception::Differs(why)): &Exception| !why.is_empty();
+            assert!(classes.values().flat_map(Exceptions::values).all(has_reason));
+            assert!(QUICK.iter().all(|class| classes.contains_key(class)));
+        }
     }
 }

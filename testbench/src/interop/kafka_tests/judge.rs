@@ -29,10 +29,12 @@ const POLL: Duration = Duration::from_millis(100);
 const TAIL_LINES: usize = 8;
 
 /// The sources that are compiled on top of Kafka's tests: `testbench/java`.
-const SOURCES: [(&str, &str); 10] = [
+const SOURCES: [(&str, &str); 12] = [
     ("Main.java", include_str!("../../../java/judge/Main.java")),
     ("Results.java", include_str!("../../../java/judge/Results.java")),
-    ("OnlyKRaft.java", include_str!("../../../java/judge/OnlyKRaft.java")),
+    ("BrokerMode.java", include_str!("../../../java/judge/BrokerMode.java")),
+    ("Takeover.java", include_str!("../../../java/judge/Takeover.java")),
+    ("TakeoverSettings.java", include_str!("../../../java/judge/TakeoverSettings.java")),
     ("Graft.java", include_str!("../../../java/judge/Graft.java")),
     ("Wording.java", include_str!("../../../java/judge/Wording.java")),
     ("ForeignControllers.java", include_str!("../../../java/judge/ForeignControllers.java")),
@@ -43,7 +45,7 @@ const SOURCES: [(&str, &str); 10] = [
 ];
 
 /// The file that registers an extension with JUnit.
-const EXTENSIONS: (&str, &str) = ("META-INF/services/org.junit.jupiter.api.extension.Extension", "judge.OnlyKRaft\n");
+const EXTENSIONS: (&str, &str) = ("META-INF/services/org.junit.jupiter.api.extension.Extension", "judge.BrokerMode\n");
 
 /// One of the tests needs this log level for Kafka's classes.
 const LOGGING: (&str, &str) = (
@@ -61,6 +63,8 @@ const SEVERAL: u8 = 3;
 /// How to start and disturb our controllers.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Conditions {
+    /// Whether they take over brokers in ZooKeeper mode.
+    pub(super) zookeeper_mode: bool,
     /// How clients authenticate to them.
     pub(super) login: Option<ControllersLogin>,
     pub(super) kill_leaders: bool,
@@ -212,6 +216,7 @@ impl Judge {
         .to_vec();
         arguments.push(format!("-javaagent:{}", self.agent.display()));
         arguments.push(format!("-Djava.io.tmpdir={}", temporary.display()));
+        arguments.push(format!("-Djudge.zookeeper={}", conditions.zookeeper_mode));
         if judged == Judged::Ours {
             arguments.push(format!("-Djudge.controller={}", own::program()?.display()));
             arguments.extend(conditions.properties(&self.java, &place).map_err(|error| not_run(error.to_string()))?);
@@ -222,7 +227,8 @@ impl Judge {
             if let Ok(errors) = output.try_clone() {
                 command.stderr(errors);
             }
-            command.stdin(std::process::Stdio::null()).stdout(output);
+            // Some tests create log directories with relative paths.
+            command.current_dir(&place).stdin(std::process::Stdio::null()).stdout(output);
         });
         let process = process.map_err(|error| not_run(error.to_string()))?;
         let deadline = Instant::now() + CLASS_MAX;
@@ -257,6 +263,9 @@ fn artifacts() -> Vec<Artifact> {
         tests("kafka-raft"),
         tests("kafka-storage"),
         tests("kafka-storage-api"),
+        // The tests of reassignments and elections are those of the tools.
+        kafkas("kafka-tools"),
+        tests("kafka-tools"),
         // The dependencies of the tests, in the versions of Kafka's own build.
         Artifact::new("org.junit.jupiter", "junit-jupiter", "5.10.2"),
         Artifact::new("org.junit.platform", "junit-platform-launcher", "1.10.2"),

@@ -4,10 +4,9 @@ mod classes;
 mod judge;
 mod results;
 
-use std::collections::BTreeMap;
-
 use clap::ValueEnum;
 use controller::failure::Failure;
+use futures::{FutureExt as _, StreamExt as _, stream};
 use serde::Serialize;
 use zk2kraft::cli::columns;
 
@@ -34,6 +33,10 @@ pub struct KafkaTestsOptions {
     pub classes: Vec<String>,
     /// The controllers to test, one after the other.
     pub judged: Vec<Judged>,
+    /// Whether to run the tests with brokers in ZooKeeper mode, instead of those in KRaft mode.
+    pub zookeeper_mode: bool,
+    /// How many classes run at the same time; 0 means one.
+    pub jobs: usize,
     /// Whether all clients authenticate to our controllers, over TLS.
     pub tls: bool,
     /// Whether there are three of our controllers, whose leader is killed repeatedly.
@@ -51,7 +54,7 @@ struct Row<'a> {
 }
 
 pub(super) async fn run(lab: &Lab, options: &KafkaTestsOptions, quick: bool) -> Result<Findings, Failure> {
-    let known = classes();
+    let known = classes(options.zookeeper_mode);
     let all = || known.keys().map(|&class| class.to_owned()).collect();
     let wanted: Vec<String> = match (options.classes.is_empty(), quick) {
         (false, _) => options.classes.iter().map(|class| whole_name(class, known.keys())).collect(),
@@ -65,40 +68,48 @@ pub(super) async fn run(lab: &Lab, options: &KafkaTestsOptions, quick: bool) -> 
     }
     let judge = Judge::prepare(lab.folder("kafka-tests")?, lab.shell()).await?;
     let conditions = Conditions {
+        zookeeper_mode: options.zookeeper_mode,
         login: if options.tls { Some(ControllersLogin::over_tls(&lab.folder("certificates")?)?) } else { None },
         kill_leaders: options.kill_leaders,
         pause_leaders: options.pause_leaders,
     };
     let mut findings = Findings::new();
     let mut rows = Vec::new();
+    let mut runs = Vec::new();
     for class in &wanted {
-        let exceptions = class.split('#').next().and_then(|class| known.get(class));
         for &controllers in judged {
-            let mut result = match judge.run(class, controllers, &conditions).await {
-                Ok(result) => result,
-                Err(failure) => {
-                    findings.not_run(failure.lines().join(": "));
-                    continue;
-                }
-            };
-            if controllers == Judged::Ours {
-                result.except(exceptions.unwrap_or(&BTreeMap::new()));
-                for NamedTest { name, reason } in &result.failed {
-                    findings.broken(format!("{class} {name}: {reason}"));
-                }
-            }
-            lab.note(format_args!(
-                "{class}: {} passed, {} failed, {} not applicable, {:.0} s",
-                result.passed,
-                result.failed.len(),
-                result.not_applicable.len(),
-                result.seconds
-            ));
-            // Report failures immediately, because the whole run takes long.
-            result.failed.iter().for_each(|test| lab.note(format_args!("  {}: {}", test.name, test.reason)));
-            rows.push(Row { class, controllers, result });
+            runs.push(
+                judge.run(class, controllers, &conditions).map(move |result| (class.as_str(), controllers, result)),
+            );
         }
     }
+    let mut runs = stream::iter(runs).buffer_unordered(options.jobs.max(1));
+    while let Some((class, controllers, result)) = runs.next().await {
+        let mut result = match result {
+            Ok(result) => result,
+            Err(failure) => {
+                findings.not_run(failure.lines().join(": "));
+                continue;
+            }
+        };
+        if controllers == Judged::Ours {
+            if let Some(exceptions) = class.split('#').next().and_then(|class| known.get(class)) {
+                result.except(exceptions);
+            }
+            for NamedTest { name, reason } in &result.failed {
+                findings.broken(format!("{class} {name}: {reason}"));
+            }
+        }
+        let [passed, _, failed, differing, not_applicable] = result.counts();
+        lab.note(format_args!(
+            "{class}: {passed} passed, {failed} failed, {differing} differ, {not_applicable} not applicable, {:.0} s",
+            result.seconds
+        ));
+        // Report failures immediately, because the whole run takes long.
+        result.failed.iter().for_each(|test| lab.note(format_args!("  {}: {}", test.name, test.reason)));
+        rows.push(Row { class, controllers, result });
+    }
+    rows.sort_by_key(|row| (row.class, row.controllers));
     table(&rows).into_iter().for_each(|line| findings.say(line));
     if options.kill_leaders || options.pause_leaders {
         let disturbances: usize = rows.iter().map(|row| row.result.disturbances).sum();
@@ -116,24 +127,20 @@ fn whole_name<'a>(named: &str, mut known: impl Iterator<Item = &'a &'static str>
 }
 
 fn table(rows: &[Row<'_>]) -> Vec<String> {
-    let head = ["class", "controllers", "passed", "in other words", "failed", "not applicable", "s"].map(str::to_owned);
-    let line = |class: &str, of: &str, numbers: [usize; 4], seconds: f64| {
-        let [passed, words, failed, not_applicable] = numbers.map(|number| number.to_string());
-        [class.to_owned(), of.to_owned(), passed, words, failed, not_applicable, format!("{seconds:.0}")]
+    let head = ["class", "controllers", "passed", "in other words", "failed", "differ", "not applicable", "s"];
+    let line = |class: &str, of: &str, numbers: [usize; 5], seconds: f64| {
+        let [passed, words, failed, differing, not_applicable] = numbers.map(|number| number.to_string());
+        [class.to_owned(), of.to_owned(), passed, words, failed, differing, not_applicable, format!("{seconds:.0}")]
     };
-    let numbers = |it: &ClassResult| [it.passed, it.in_other_words, it.failed.len(), it.not_applicable.len()];
     let whose = |it: Judged| if it == Judged::Ours { "ours" } else { "Kafka's" };
-    let mut lines = vec![head];
+    let mut lines = vec![head.map(str::to_owned)];
     lines.extend(
-        rows.iter().map(|row| line(row.class, whose(row.controllers), numbers(&row.result), row.result.seconds)),
+        rows.iter().map(|row| line(row.class, whose(row.controllers), row.result.counts(), row.result.seconds)),
     );
     for controllers in [Judged::Ours, Judged::Kafka] {
         let results: Vec<_> = rows.iter().filter(|row| row.controllers == controllers).map(|row| &row.result).collect();
         if results.len() > 1 {
-            let sum = results.iter().fold([0; 4], |sum, it| {
-                let [a, b, c, d] = numbers(it);
-                [sum[0] + a, sum[1] + b, sum[2] + c, sum[3] + d]
-            });
+            let sum = std::array::from_fn(|column| results.iter().map(|it| it.counts()[column]).sum());
             let seconds = results.iter().map(|it| it.seconds).sum();
             lines.push(line(&format!("all {}", results.len()), whose(controllers), sum, seconds));
         }

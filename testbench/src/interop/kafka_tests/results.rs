@@ -1,8 +1,8 @@
 //! Reads the results of a class of Kafka's tests, as `java/judge/Results.java` writes them.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
+
+use super::classes::{Exception, Exceptions};
 
 /// The error of tests that access the controller's own Java objects (`StandIn.java`).
 const WHITE_BOX: &str = "looks into the controller's own Java objects";
@@ -22,9 +22,11 @@ pub(super) struct ClassResult {
     /// Number of these that expected another wording.
     pub(super) in_other_words: usize,
     pub(super) failed: Vec<NamedTest>,
-    /// Tests that can't be applied to a controller that is not written in Java.
+    /// Tests that fail because of a difference that operators are told of.
+    pub(super) differing: Vec<NamedTest>,
+    /// Tests that can't be applied to our controller.
     pub(super) not_applicable: Vec<NamedTest>,
-    /// Number of runs with ZooKeeper, and of those that Kafka itself skips.
+    /// Number of runs in the other mode, of those without a broker, and of those that Kafka itself skips.
     pub(super) left_out: usize,
     /// How often a leading controller was killed or suspended meanwhile.
     pub(super) disturbances: usize,
@@ -58,12 +60,20 @@ impl ClassResult {
         Ok(result)
     }
 
+    /// How many tests passed, passed in other words, failed, differ, and are not applicable.
+    pub(super) fn counts(&self) -> [usize; 5] {
+        [self.passed, self.in_other_words, self.failed.len(), self.differing.len(), self.not_applicable.len()]
+    }
+
     /// Removes failures that have a reason, by the name of their method.
-    pub(super) fn except(&mut self, exceptions: &BTreeMap<&str, &str>) {
+    pub(super) fn except(&mut self, exceptions: &Exceptions) {
         for test in std::mem::take(&mut self.failed) {
             let method = test.name.split(' ').next().unwrap_or_default();
-            match exceptions.get(method) {
-                Some(&why) => self.not_applicable.push(NamedTest { reason: why.to_owned(), ..test }),
+            match exceptions.get(method).or(exceptions.get("*")) {
+                Some(&Exception::NotApplicable(why)) => {
+                    self.not_applicable.push(NamedTest { reason: why.to_owned(), ..test })
+                }
+                Some(&Exception::Differs(how)) => self.differing.push(NamedTest { reason: how.to_owned(), ..test }),
                 None => self.failed.push(test),
             }
         }
@@ -87,7 +97,12 @@ mod tests {
         let names = |tests: &[NamedTest]| tests.iter().map(|test| test.name.clone()).collect::<Vec<_>>();
         assert_eq!(names(&result.failed), ["testC [2] quorum=kraft"]);
         assert_eq!(names(&result.not_applicable), ["testD [2] quorum=kraft"]);
-        result.except(&BTreeMap::from([("testC", "it wants a policy in Java")]));
+        let mut differs = result.clone();
+        differs.except(&[("testA", Exception::Differs("another test"))].into());
+        assert_eq!(differs, result);
+        differs.except(&[("*", Exception::Differs("it is sooner"))].into());
+        assert_eq!((names(&differs.differing), differs.not_applicable.len()), (names(&result.failed), 1));
+        result.except(&[("testC", Exception::NotApplicable("it wants a policy in Java"))].into());
         assert!(result.failed.is_empty());
         assert_eq!(result.not_applicable[1].reason, "it wants a policy in Java");
         assert!(ClassResult::read("half a line").is_err());

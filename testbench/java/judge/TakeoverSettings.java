@@ -1,0 +1,166 @@
+package judge;
+
+import java.io.IOException;
+import java.io.Writer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.Certificate;
+import java.util.ArrayList;
+import java.util.Base64;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Properties;
+import java.util.function.Function;
+import java.util.stream.Collectors;
+import javax.crypto.EncryptedPrivateKeyInfo;
+import javax.crypto.SecretKeyFactory;
+import javax.crypto.spec.PBEKeySpec;
+import javax.security.auth.login.AppConfigurationEntry;
+import javax.security.auth.login.Configuration;
+import kafka.cluster.EndPoint;
+import kafka.server.KafkaConfig;
+import org.apache.kafka.common.config.types.Password;
+import org.apache.kafka.common.network.ListenerName;
+import org.apache.kafka.common.security.JaasContext;
+import org.apache.kafka.common.security.JaasUtils;
+import org.apache.kafka.common.security.plain.PlainLoginModule;
+import scala.jdk.javaapi.CollectionConverters;
+
+/** What an operator would give to {@code migrate}, derived from a broker's configuration: flags, and the files that they name. */
+final class TakeoverSettings {
+    final List<String> flags = new ArrayList<>();
+    /** The controller's port at each of the broker's listeners. */
+    final Map<ListenerName, Integer> ports = new HashMap<>();
+
+    private final KafkaConfig broker;
+    private final Path folder;
+    private final Properties controller = new Properties(), client = new Properties();
+
+    TakeoverSettings(KafkaConfig broker, int nodeId, Path folder) throws IOException, GeneralSecurityException {
+        this.broker = broker;
+        this.folder = folder;
+        Properties file = new Properties();
+        broker.originals().forEach((key, value) -> {
+            if (value != null) file.setProperty(key, text(value));
+        });
+        file.stringPropertyNames().stream().filter(key -> !key.matches("(listener\\.name\\..*\\.)?(ssl|sasl)\\..*"))
+            .forEach(key -> controller.setProperty(key, file.getProperty(key)));
+        ListenerName between = broker.interBrokerListenerName();
+        flags.addAll(List.of("--broker-listener", "127.0.0.1:" + ForeignControllers.freePort(), "--inter-broker-listener", between.value()));
+        for (EndPoint listener : CollectionConverters.asJava(broker.dataPlaneListeners())) {
+            ListenerName name = listener.listenerName();
+            ports.put(name, ForeignControllers.freePort());
+            String address = nodeId + "@localhost:" + ports.get(name), protocol = listener.securityProtocol().name;
+            flags.addAll(name.equals(between) ? List.of("--one-restart", address) : List.of("--client-listener", name.value() + "=" + address));
+            if (protocol.startsWith("SASL")) addLogins(name);
+            if (protocol.endsWith("SSL")) addCertificates(name);
+        }
+        if (JaasUtils.isZkSaslEnabled()) addZooKeeperLogin();
+        // No broker comes in KRaft mode, but with an authorizer the controller refuses an anonymous listener for them.
+        controller.setProperty("listener.name.controller.sasl.enabled.mechanisms", "PLAIN");
+        controller.setProperty("listener.name.controller.plain.sasl.jaas.config", PlainLoginModule.class.getName() + " required user_broker=\"unused\";");
+        StringBuilder protocols = new StringBuilder(flags.contains("--broker-listener-cert") ? "CONTROLLER:SASL_SSL" : "CONTROLLER:SASL_PLAINTEXT");
+        ports.keySet().forEach(name -> protocols.append("," + name.value() + ":" + broker.effectiveListenerSecurityProtocolMap().apply(name)));
+        controller.setProperty("listener.security.protocol.map", protocols.toString());
+        flags.addAll(List.of("--zookeeper-config", write("controller", controller), "--broker-config", write("broker", file)));
+        if (!client.isEmpty()) flags.addAll(List.of("--broker-client-config", write("client", client)));
+    }
+
+    /** Tests use objects where a file has text. */
+    private static String text(Object value) {
+        if (value instanceof Password password) return password.value();
+        if (value instanceof List<?> all) return all.stream().map(TakeoverSettings::text).collect(Collectors.joining(","));
+        return value instanceof Class<?> type ? type.getName() : value.toString();
+    }
+
+    private void addZooKeeperLogin() throws IOException {
+        Map<String, ?> login = Configuration.getConfiguration().getAppConfigurationEntry("Client")[0].getOptions();
+        String lines = "username=" + login.get("username") + "\npassword=" + login.get("password") + "\n";
+        controller.setProperty("zookeeper.auth.sasl.file", Files.writeString(folder.resolve("zookeeper-login"), lines).toString());
+    }
+
+    /** The controller accepts the users that the broker accepts, and logs in as the broker does. */
+    private void addLogins(ListenerName listener) {
+        Map<String, Object> settings = broker.valuesWithPrefixOverride(listener.configPrefix());
+        String mechanisms = text(settings.get("sasl.enabled.mechanisms"));
+        controller.setProperty(listener.configPrefix() + "sasl.enabled.mechanisms", mechanisms);
+        for (String mechanism : mechanisms.split(",")) {
+            List<AppConfigurationEntry> entries = JaasContext.loadServerContext(listener, mechanism, settings).configurationEntries();
+            String module = mechanism.equals("GSSAPI") ? "krb5" : mechanism.split("-")[0].toLowerCase();
+            AppConfigurationEntry entry = entries.stream().filter(it -> it.getLoginModuleName().toLowerCase().contains(module))
+                .findFirst().orElse(entries.get(0));
+            String jaas = entry.getOptions().entrySet().stream().map(it -> " " + it.getKey() + "=\"" + it.getValue() + "\"")
+                .collect(Collectors.joining("", entry.getLoginModuleName() + " required", ";"));
+            controller.setProperty(listener.saslMechanismConfigPrefix(mechanism) + "sasl.jaas.config", jaas);
+            if (listener.equals(broker.interBrokerListenerName()) && mechanism.equals(broker.saslMechanismInterBrokerProtocol())) {
+                client.setProperty("sasl.mechanism", mechanism);
+                client.setProperty("sasl.jaas.config", jaas);
+            }
+        }
+    }
+
+    /** The controller shows the broker's own certificate, because the tests' trust stores are complete already. */
+    private void addCertificates(ListenerName listener) throws IOException, GeneralSecurityException {
+        Map<String, Object> settings = broker.valuesWithPrefixOverride(listener.configPrefix());
+        String name = listener.value();
+        String own = Files.writeString(folder.resolve(name + ".pem"), exportStore(settings, "keystore")).toString();
+        String trusted = Files.writeString(folder.resolve(name + "-trusted.pem"), exportStore(settings, "truststore")).toString();
+        if (!flags.contains("--broker-listener-cert")) {
+            flags.addAll(List.of("--broker-listener-cert", own, "--broker-listener-key", own, "--broker-listener-ca", trusted));
+        }
+        String clientAuth = listener.configPrefix() + "ssl.client.auth";
+        // Beside SASL, Kafka only reads the listener's own setting.
+        boolean hasSasl = broker.effectiveListenerSecurityProtocolMap().apply(listener).name.startsWith("SASL");
+        controller.setProperty(clientAuth, text(broker.originals().getOrDefault(clientAuth, hasSasl ? "none" : settings.get("ssl.client.auth"))));
+        controller.setProperty(listener.configPrefix() + "ssl.principal.mapping.rules", text(settings.get("ssl.principal.mapping.rules")));
+        if (!listener.equals(broker.interBrokerListenerName())) return;
+        client.putAll(Map.of("ssl.keystore.type", "PEM", "ssl.keystore.location", own, "ssl.truststore.type", "PEM",
+            "ssl.truststore.location", trusted, "ssl.endpoint.identification.algorithm", ""));
+    }
+
+    /** The content of {@code keystore} or {@code truststore}, as PEM. */
+    private static String exportStore(Map<String, Object> settings, String kind) throws IOException, GeneralSecurityException {
+        Function<String, Object> setting = name -> settings.get("ssl." + kind + "." + name);
+        if (setting.apply("certificates") != null) return text(setting.apply("certificates"));
+        StringBuilder pem = new StringBuilder();
+        if (setting.apply("key") != null) {
+            return pem("PRIVATE KEY", decryptKey(text(setting.apply("key")), settings)) + text(setting.apply("certificate.chain"));
+        }
+        Path file = Path.of(text(setting.apply("location")));
+        KeyStore store = KeyStore.getInstance(file.toFile(), text(setting.apply("password")).toCharArray());
+        for (String alias : Collections.list(store.aliases())) {
+            Certificate[] chain = {store.getCertificate(alias)};
+            if (store.isKeyEntry(alias)) {
+                pem.append(pem("PRIVATE KEY", store.getKey(alias, text(settings.get("ssl.key.password")).toCharArray()).getEncoded()));
+                chain = store.getCertificateChain(alias);
+            }
+            for (Certificate certificate : chain) pem.append(pem("CERTIFICATE", certificate.getEncoded()));
+        }
+        return pem.toString();
+    }
+
+    /** The bytes of a key in PEM, which the tests encrypt and our controllers read in plain text only. */
+    private static byte[] decryptKey(String pem, Map<String, Object> settings) throws IOException, GeneralSecurityException {
+        byte[] bytes = Base64.getMimeDecoder().decode(pem.replaceAll("-----[^-]+-----", ""));
+        if (!pem.contains("ENCRYPTED")) return bytes;
+        EncryptedPrivateKeyInfo encrypted = new EncryptedPrivateKeyInfo(bytes);
+        PBEKeySpec password = new PBEKeySpec(text(settings.get("ssl.key.password")).toCharArray());
+        return encrypted.getKeySpec(SecretKeyFactory.getInstance(encrypted.getAlgName()).generateSecret(password)).getEncoded();
+    }
+
+    private static String pem(String label, byte[] content) {
+        return "-----BEGIN " + label + "-----\n" + Base64.getMimeEncoder().encodeToString(content) + "\n-----END " + label + "-----\n";
+    }
+
+    private String write(String name, Properties properties) throws IOException {
+        Path file = folder.resolve(name + ".properties");
+        try (Writer writer = Files.newBufferedWriter(file)) {
+            properties.store(writer, null);
+        }
+        return file.toString();
+    }
+}
