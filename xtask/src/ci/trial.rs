@@ -61,7 +61,15 @@ pub(super) const FLEET: Trial = Trial {
 };
 
 pub(super) const INTEROP: Trial = Trial {
-    short: &[&["interop", "--quick"]],
+    short: &[
+        &["interop", "--quick"],
+        &[
+            "interop",
+            "kafka-tests",
+            "--zookeeper-mode",
+            "DeleteTopicsRequestTest#testValidDeleteTopicRequests(java.lang.String)",
+        ],
+    ],
     long: &[
         &["interop"],
         &["interop", "online", "--one-restart", "--kill-leaders"],

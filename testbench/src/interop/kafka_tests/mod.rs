@@ -109,6 +109,9 @@ pub(super) async fn run(lab: &Lab, options: &KafkaTestsOptions, quick: bool) -> 
         result.failed.iter().for_each(|test| lab.note(format_args!("  {}: {}", test.name, test.reason)));
         rows.push(Row { class, controllers, result });
     }
+    if rows.iter().all(|row| row.result.counts() == [0; 5]) {
+        findings.not_run("no test has run: these classes have none with brokers in that mode".to_owned());
+    }
     rows.sort_by_key(|row| (row.class, row.controllers));
     table(&rows).into_iter().for_each(|line| findings.say(line));
     if options.kill_leaders || options.pause_leaders {
