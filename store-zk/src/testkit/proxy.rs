@@ -85,6 +85,7 @@ struct Shared {
     /// Incremented to cut all connections.
     cuts: watch::Sender<u64>,
     frozen: watch::Sender<bool>,
+    holds_requests: watch::Sender<bool>,
 }
 
 impl Shared {
@@ -135,6 +136,7 @@ impl FaultProxy {
             switches: Mutex::new(switches),
             cuts: watch::Sender::new(0),
             frozen: watch::Sender::new(false),
+            holds_requests: watch::Sender::new(false),
         });
         let accepting = tokio::spawn(accept(listener, Arc::clone(&shared)));
         Ok(Self { address, shared, accepting })
@@ -158,6 +160,11 @@ impl FaultProxy {
     /// Sets whether nothing is passed on in either direction while connections stay open.
     pub fn set_frozen(&self, frozen: bool) {
         self.shared.frozen.send_replace(frozen);
+    }
+
+    /// Sets whether requests are held back, while replies are still passed on.
+    pub fn set_holding_requests(&self, holds: bool) {
+        self.shared.holds_requests.send_replace(holds);
     }
 
     /// Cuts all existing connections.
@@ -189,9 +196,10 @@ impl FaultProxy {
         self.shared.switches().last_operation = Some([&header, &length[..], path.as_bytes()].concat());
     }
 
-    /// How many multis clients have sent so far, including those that are held back while nothing is passed on.
-    pub fn multis_arrived(&self) -> u64 {
-        self.shared.switches().multis_arrived
+    /// How many multis clients have sent that were not passed on.
+    pub fn multis_held(&self) -> u64 {
+        let switches = self.shared.switches();
+        switches.multis_arrived.saturating_sub(switches.multis_seen)
     }
 
     /// How many requests were seen so far, including those hit by a fault.
@@ -369,6 +377,7 @@ async fn give_requests(
     progress: &Progress,
 ) -> io::Result<()> {
     while let Some(frame) = queued.recv().await {
+        _ = shared.holds_requests.subscribe().wait_for(|holds| !holds).await;
         thawed(shared).await;
         match shared.fault_for(&frame) {
             None => {

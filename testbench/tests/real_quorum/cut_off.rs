@@ -42,11 +42,11 @@ async fn a_leader_that_is_cut_off_from_the_others_is_replaced_and_can_do_nothing
 async fn late_writes_of_a_deposed_leader_bounce() {
     let trio = Trio::formed(410).await.with_long_sessions().started().await;
     let old = trio.leader().await;
-    let sent = trio.requests_held(old);
+    trio.hold_requests(old);
     for number in 0..5 {
         trio.make(old, &format!("late-{number}")).await.unwrap();
     }
-    trio.until_more_are_held(old, sent).await;
+    trio.until_a_write_is_held(old).await;
     trio.cut(old, From::Peers);
     let new = trio.leader_among(&others(old)).await;
     trio.make(new, "meanwhile").await.unwrap();

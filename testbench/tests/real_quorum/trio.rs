@@ -286,15 +286,15 @@ impl Trio {
         self
     }
 
-    /// Holds back the requests of a controller to ZooKeeper from now on. Returns how many writes had arrived before.
-    pub(crate) fn requests_held(&self, id: NodeId) -> u64 {
-        self.to_zookeeper[&id].set_frozen(true);
-        self.to_zookeeper[&id].multis_arrived()
+    /// Holds back the requests of a controller to ZooKeeper from now on. Replies still pass, because a controller that
+    /// waits for the answer to a barrier sends no write.
+    pub(crate) fn hold_requests(&self, id: NodeId) {
+        self.to_zookeeper[&id].set_holding_requests(true);
     }
 
-    pub(crate) async fn until_more_are_held(&self, id: NodeId, before: u64) {
+    pub(crate) async fn until_a_write_is_held(&self, id: NodeId) {
         let held = async {
-            while self.to_zookeeper[&id].multis_arrived() <= before {
+            while self.to_zookeeper[&id].multis_held() == 0 {
                 sleep(Duration::from_millis(10)).await;
             }
         };
@@ -303,7 +303,7 @@ impl Trio {
 
     /// Delivers the requests that were held back.
     pub(crate) fn release(&self, id: NodeId) {
-        self.to_zookeeper[&id].set_frozen(false);
+        self.to_zookeeper[&id].set_holding_requests(false);
     }
 
     pub(crate) async fn until_refused(&self, id: NodeId) {
