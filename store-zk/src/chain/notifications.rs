@@ -25,10 +25,11 @@ impl Actor {
     /// Removes old notifications by separate multis, which leave position, batch and op as they are. Runs only while
     /// nothing else is in progress.
     pub(super) async fn sweep_notifications(&mut self) {
-        if self.stopped.is_some() || self.next != AfterClaim::Resume || !self.queue.is_empty() {
-            return;
-        }
         for root in ROOTS {
+            // Checked for each root, because a write that has failed may have ended in a new claim.
+            if self.stopped.is_some() || self.next != AfterClaim::Resume || !self.queue.is_empty() {
+                return;
+            }
             let expired = match self.expired_below(root).await {
                 Ok(expired) => expired,
                 Err(error) => {
