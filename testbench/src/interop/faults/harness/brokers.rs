@@ -9,7 +9,7 @@ use super::run::Run;
 use super::wait::STEP_MAX;
 use super::zookeeper::{Link, ZooKeeper};
 use crate::interop::lab::{failed, port};
-use crate::kafka::log_dir::{forget_metadata, set_aside};
+use crate::kafka::log_dir::set_aside;
 use crate::kafka::{Kafka, KafkaServer, Properties, Release, ServerSpec};
 
 /// A value of `zookeeper.session.timeout.ms` for scenarios that wait for the end of a running broker's session.
@@ -103,9 +103,10 @@ impl Broker {
         self.wait_until_started().await
     }
 
-    /// Deletes the metadata log that it has kept in KRaft mode.
+    /// Deletes the metadata log that it has kept in KRaft mode. It fails without one, because the scenario needs it.
     pub(crate) fn forget_metadata(&self) -> Result<(), Failure> {
-        forget_metadata(&self.log_dirs[0])
+        let log = self.log_dirs[0].join(controller::PARTITION_DIR);
+        std::fs::remove_dir_all(&log).map_err(Failure::unwritten(&log))
     }
 
     /// The replicas that it has set aside.
