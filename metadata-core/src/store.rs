@@ -380,8 +380,7 @@ pub trait SharedSettings: Send {
     /// topics that others have created. Only entities with a notification since the last call are checked, or all of
     /// them if `everything` is set; the first call of a writer checks all. If more of the settings are gone than the
     /// store's safety limit allows, the records leave them in the log, because the store was more likely emptied than
-    /// changed. Nothing is written, except to put back the first configs of a topic that a broker has emptied in an
-    /// attempt to create the same topic.
+    /// changed. Nothing is written.
     ///
     /// # Errors
     /// `Conflict`: the store is at another position, or a predecessor's batch is half written. Otherwise as for
@@ -397,4 +396,27 @@ pub trait SharedSettings: Send {
     /// `Invalid`, not applied: the store can't hold the change. `Conflict` as for [`Self::lacking`]. If the outcome is
     /// unknown, the store may have the change, which the log then gets through [`Self::lacking`].
     async fn change(&mut self, before: &MetadataImage, after: &MetadataImage) -> Result<Vec<VersionedRecord>>;
+
+    /// Those of `topics` whose configs are empty in the store, which must be at `image`. A broker empties them without
+    /// a notification if it tries to create a topic that has just been created.
+    ///
+    /// # Errors
+    /// As for [`Self::lacking`].
+    async fn find_empty_configs(&mut self, image: &MetadataImage, topics: Vec<Arc<str>>) -> Result<Vec<EmptyConfigs>>;
+
+    /// Tries once to write the configs that `image` has for these topics, each only if nothing was written there since
+    /// it was found. Call [`Self::find_empty_configs`] again to see the result.
+    ///
+    /// # Errors
+    /// As for [`Self::lacking`].
+    async fn restore_configs(&mut self, image: &MetadataImage, empty: Vec<EmptyConfigs>) -> Result<()>;
+}
+
+/// A topic without configs in the store: see [`SharedSettings::find_empty_configs`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EmptyConfigs {
+    /// The topic's name.
+    pub topic: Arc<str>,
+    /// A number of the store's choice that changes with each write of the topic's configs, even of the same ones.
+    pub version: i64,
 }

@@ -21,6 +21,7 @@ use metadata_core::store::{MetadataBatch, Receipt, StoreWriter, Txn};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::finalization::{Blocker, DIFFERENCES_NAMED, Finalization, blockers_in_store};
+use crate::first_configs::{Disclosure, FirstConfigs};
 use crate::shared;
 
 /// Records that are merged into one batch for ZooKeeper when the log is ahead. Larger batches fill the multi requests
@@ -173,6 +174,7 @@ pub(crate) struct DualWriter {
     in_flight: VecDeque<InFlight>,
     progress: Arc<watch::Sender<DualWriteProgress>>,
     kept: Acknowledged,
+    first_configs: Option<FirstConfigs>,
 }
 
 struct InFlight {
@@ -208,7 +210,16 @@ impl DualWriter {
             in_flight: VecDeque::new(),
             progress,
             kept,
+            first_configs: None,
         }
+    }
+
+    /// Protects the configs of new topics, if brokers write settings too.
+    pub(crate) fn protecting_first_configs(mut self, disclosure: Disclosure) -> Self {
+        if self.writer.shared_settings().is_some() {
+            self.first_configs = Some(FirstConfigs::new(disclosure, self.before.clone(), &self.log.image()));
+        }
+        self
     }
 
     /// Writes until the migration is finalized, pausing on request. Otherwise it returns only with the error that
@@ -242,7 +253,8 @@ impl DualWriter {
             self.let_change(turn).await?;
             return Ok(ControlFlow::Continue(()));
         }
-        if noticed(&mut *self.writer).now_or_never().is_some() {
+        let has_new_topics = self.first_configs.as_ref().is_some_and(FirstConfigs::has_unchecked);
+        if noticed(&mut *self.writer).now_or_never().is_some() || has_new_topics {
             self.take_over(false).await?;
             return Ok(ControlFlow::Continue(()));
         }
@@ -418,9 +430,25 @@ impl DualWriter {
     /// Copies into the log what ZooKeeper says of the settings that brokers write there as well.
     async fn take_over(&mut self, everything: bool) -> Result<()> {
         self.catch_up().await?;
+        self.check_first_configs().await?;
         let Some(settings) = self.writer.shared_settings() else { return Ok(()) };
         let lacking = settings.lacking(&self.before, everything).await?;
-        if self.append_settings(lacking).await? { self.catch_up().await } else { Ok(()) }
+        let topics = shared::topic_ids(&lacking);
+        if self.append_settings(lacking).await? {
+            self.catch_up().await?;
+        }
+        if let Some(first_configs) = &mut self.first_configs {
+            first_configs.leave_out(&topics);
+        }
+        Ok(())
+    }
+
+    /// Must come before each look at the settings, which would take emptied configs over.
+    async fn check_first_configs(&mut self) -> Result<()> {
+        match &mut self.first_configs {
+            Some(first_configs) => first_configs.check(&mut *self.writer).await,
+            None => Ok(()),
+        }
     }
 
     /// Appends what ZooKeeper has and the log lacks. Returns whether there was anything.
@@ -438,6 +466,7 @@ impl DualWriter {
         if self.log.image().position() != self.before.position() {
             self.catch_up().await?;
         }
+        self.check_first_configs().await?;
         let mut delta = MetadataDelta::new(&self.before);
         if delta.replay_all(&records).is_err() {
             return Ok(None);
@@ -561,6 +590,9 @@ impl DualWriter {
             progress.batches += 1;
             progress.records += answer.records;
         });
+        if let Some(first_configs) = &mut self.first_configs {
+            first_configs.note_written(&answer.after);
+        }
         if answer.after.position() == position {
             self.kept.keep(answer.after);
         }

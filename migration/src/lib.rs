@@ -33,6 +33,7 @@ pub mod driver;
 pub mod dual_write;
 mod failure;
 pub mod finalization;
+mod first_configs;
 mod fixed_voters;
 pub mod gate;
 mod metadata_type;

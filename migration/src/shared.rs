@@ -43,6 +43,15 @@ pub(crate) fn appends(written: Vec<VersionedRecord>) -> Vec<Vec<VersionedRecord>
     appends
 }
 
+/// The topics that these records create.
+pub(crate) fn topic_ids(records: &[VersionedRecord]) -> BTreeSet<TopicId> {
+    let ids = records.iter().filter_map(|record| match &record.record {
+        MetadataRecord::Topic(topic) => Some(topic.topic_id),
+        _ => None,
+    });
+    ids.collect()
+}
+
 /// Whether a record only concerns the registered brokers, or the leader and ISR of a partition. Others never write such
 /// records into ZooKeeper.
 pub(crate) fn is_of_brokers_or_leaders(record: &VersionedRecord) -> bool {

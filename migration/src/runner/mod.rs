@@ -35,12 +35,13 @@ pub use self::order::PRODUCER_IDS_LEFT_OUT;
 use self::handle::{TakeoverOrder, Word};
 use self::order::{Claim, Shared, Work};
 use self::registry::{Registering, Registry, registered};
-use self::telling::{Telling, told};
+use self::telling::{Sources, Telling, told};
 use self::watched::{Voters, Watched, next_brokers, next_voters};
 use crate::authority::Authority;
 use crate::driver::{Answer, Decision, Driver, Effect, Event, MarkerFinding, Order, PeerFlags, State, TakeoverPermit};
 use crate::dual_write::{Acknowledged, DualWriteProgress, FinalizeRequest, Request};
 use crate::finalization::{Finalization, FinalizationCheck, FinalizeOptions, blockers, not_dual_writing, refusal_by};
+use crate::first_configs::Disclosure;
 use crate::ports::Ports;
 use crate::resignation::should_resign;
 use crate::status::{Reasons, Status, Waiting};
@@ -141,18 +142,15 @@ impl Migration {
         };
         let listener = options.inter_broker_listener.clone().unwrap_or_else(|| "PLAINTEXT".to_owned());
         let channel = ports.channel.map(|channel| (channel, listener));
+        let disclosure = Disclosure::default();
         let telling = channel.clone().map(|(channel, listener)| {
-            let elected = handle.elected.subscribe();
-            let (log, among_brokers) = (Arc::clone(&ports.log), options.among_brokers.clone());
-            Telling::new(
-                log,
-                channel,
-                listener,
-                among_brokers,
-                elected,
-                registry.present(),
-                ports.controllers.announcer(),
-            )
+            let sources = Sources {
+                elected: handle.elected.subscribe(),
+                present: registry.present(),
+                announcer: ports.controllers.announcer(),
+                disclosure: disclosure.clone(),
+            };
+            Telling::new(Arc::clone(&ports.log), channel, listener, options.among_brokers.clone(), sources)
         });
         let (telling, tells) = telling.unzip();
         let permit = if options.among_brokers.is_empty() { TakeoverPermit::NotNeeded } else { TakeoverPermit::Missing };
@@ -168,6 +166,7 @@ impl Migration {
                 copy: Arc::default(),
                 dual_write: Arc::new(watch::Sender::new(DualWriteProgress::default())),
                 acknowledged: Acknowledged::default(),
+                disclosure,
                 turns: Arc::new(Mutex::new(turns)),
                 overrules: Arc::new(AtomicBool::new(options.overrule_zk_governed)),
                 started: tokio::time::Instant::now(),

@@ -27,6 +27,7 @@ use crate::dual_write::{
     Acknowledged, DualWriteProgress, DualWriter, Ended, Request, TurnRequest, append_at_the_end, goes_on_from,
     image_at, led_by_another,
 };
+use crate::first_configs::Disclosure;
 use crate::propagate::{BrokerChannel, in_zookeeper_mode};
 use crate::shared;
 use crate::store_answers::{check_capability, check_next};
@@ -72,6 +73,7 @@ pub(super) struct Shared {
     pub(super) copy: Arc<watch::Sender<CopyProgress>>,
     pub(super) dual_write: Arc<watch::Sender<DualWriteProgress>>,
     pub(super) acknowledged: Acknowledged,
+    pub(super) disclosure: Disclosure,
     /// Requests for the turn to change settings. The running dual writer serves them.
     pub(super) turns: Arc<Mutex<mpsc::Receiver<TurnRequest>>>,
     /// The operator's permission to leave ZK_GOVERNED, until the log has what the other controller wrote.
@@ -396,7 +398,8 @@ impl Shared {
             let epoch = leadership.epoch;
             let batch_end = claimed.and_then(|claimed| claimed.batch_end);
             let batch_end = batch_end.filter(|end| *end > image.position().end_offset);
-            let writer = DualWriter::new(self.log, epoch, writer, image, batch_end, self.dual_write, self.acknowledged);
+            let writer = DualWriter::new(self.log, epoch, writer, image, batch_end, self.dual_write, self.acknowledged)
+                .protecting_first_configs(self.disclosure);
             let ended = match writer.run(requests, &mut *self.turns.lock().await).await {
                 Ended::Failed(error) => Event::Failed(error),
                 Ended::Finalized => Event::Finalized,

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::watched::Brokers;
+use crate::first_configs::Disclosure;
 use crate::propagate::{ActingController, Before, BrokerChannel, Departures, Propagator};
 
 /// How long to wait after a failure of the channel.
@@ -65,16 +66,13 @@ impl Telling {
         channel: Arc<dyn BrokerChannel>,
         listener: String,
         among_brokers: BTreeMap<String, Endpoint>,
-        elected: Elected,
-        present: watch::Receiver<Option<Brokers>>,
-        announcer: Option<Arc<dyn Announcer>>,
+        sources: Sources,
     ) -> (Self, BoxFuture<'static, ()>) {
         let acting = Arc::new(watch::Sender::new(None));
         let (done, told) = watch::channel(0);
         let propagator =
             move |controller| Propagator::new(controller, listener.clone()).among_brokers(among_brokers.clone());
-        let others = Others { elected, present, announcer };
-        let work = tell(log, channel, propagator, acting.subscribe(), done, others);
+        let work = tell(log, channel, propagator, acting.subscribe(), done, sources);
         (Self { acting, claims: Arc::default(), told }, Box::pin(work))
     }
 
@@ -99,15 +97,16 @@ impl Telling {
     }
 }
 
-/// Other inputs for a new active controller.
-struct Others {
-    elected: Elected,
+/// What the sender needs besides the log.
+pub(super) struct Sources {
+    pub(super) elected: Elected,
     /// The brokers in `/brokers/ids`; `None` while they are unknown.
-    present: watch::Receiver<Option<Brokers>>,
-    announcer: Option<Arc<dyn Announcer>>,
+    pub(super) present: watch::Receiver<Option<Brokers>>,
+    pub(super) announcer: Option<Arc<dyn Announcer>>,
+    pub(super) disclosure: Disclosure,
 }
 
-impl Others {
+impl Sources {
     /// What brokers know from the previous active controller; nothing if yet another controller may have sent them
     /// something since.
     async fn told_before(&self, log: &dyn MetadataLog, now: ActingController) -> Before {
@@ -148,7 +147,7 @@ async fn tell(
     propagator_of: impl Fn(ActingController) -> Propagator,
     mut acting: watch::Receiver<Acting>,
     told: watch::Sender<u64>,
-    mut others: Others,
+    mut sources: Sources,
 ) {
     let mut announces = tokio::time::interval(ANNOUNCED_EVERY);
     announces.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -173,12 +172,12 @@ async fn tell(
             continue;
         };
         if telling.is_none() {
-            let before = others.told_before(&*log, controller).await;
+            let before = sources.told_before(&*log, controller).await;
             let departures = std::mem::take(&mut departures);
             let mut propagator = propagator_of(controller).after(departures).going_on_from(before);
             // A failure here is made up for below.
             if propagator.send_greetings(&*channel, &log.image()).await.unwrap_or(true) {
-                others.elected(controller.kraft_epoch).await;
+                sources.elected(controller.kraft_epoch).await;
             }
             telling = Some((propagator, number));
         }
@@ -187,10 +186,11 @@ async fn tell(
             propagator.claimed(controller);
             *claim = number;
         }
-        if let Some(present) = &*others.present.borrow_and_update() {
+        if let Some(present) = &*sources.present.borrow_and_update() {
             propagator.follow_log_dir_failures(present);
         }
         let image = log.image();
+        sources.disclosure.disclose(&image).await;
         let end = image.position().end_offset;
         let began = Instant::now();
         if later.is_some_and(|later| later <= began) {
@@ -213,10 +213,10 @@ async fn tell(
             tokio::select! {
                 changed = acting.changed() => if changed.is_err() { return },
                 committed = log.committed(end) => if committed.is_err() { return },
-                Ok(()) = others.present.changed() => {}
+                Ok(()) = sources.present.changed() => {}
                 () = tokio::time::sleep_until(later.unwrap_or(began)), if later.is_some() => {}
                 _ = announces.tick() => {
-                    others.announce(propagator, controller, &*channel);
+                    sources.announce(propagator, controller, &*channel);
                     continue;
                 }
             }

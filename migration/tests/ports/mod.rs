@@ -3,7 +3,7 @@
 #![expect(clippy::expect_used, reason = "a test fails by panicking, in its supporting functions too")]
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -11,14 +11,14 @@ use async_trait::async_trait;
 use metadata_core::contract::{MemLog, MemStore, Workload};
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{Offset, Position, ZkControllerEpoch, ZkVersion};
-use metadata_core::image::{ConfigResourceType, MetadataDelta, MetadataImage};
+use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataDelta, MetadataImage};
 use metadata_core::leadership::{Expected, Fence, KraftLeadership, LogExtent, ZkClaim};
 use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog};
 use metadata_core::projection::{Comparison, Projection};
 use metadata_core::record::{ConfigRecord, VersionedRecord};
 use metadata_core::store::{
-    Capability, Claimed, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter, Survey,
-    SyncReport, Txn,
+    Capability, Claimed, EmptyConfigs, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter,
+    Survey, SyncReport, Txn,
 };
 use tokio::sync::watch;
 
@@ -61,6 +61,14 @@ pub(crate) struct Calls {
     /// The config [`SHARED`] of each broker, by its id, as it is in ZooKeeper, where brokers write it as well; `None`
     /// if they don't.
     pub(crate) shared: watch::Sender<Option<BTreeMap<String, String>>>,
+    /// The topics whose configs are empty in ZooKeeper, whatever the log says.
+    pub(crate) emptied: Mutex<BTreeSet<Arc<str>>>,
+    /// Whether searches for them are answered.
+    pub(crate) finding: watch::Sender<bool>,
+    /// How many attempts to put their configs back are lost.
+    pub(crate) restores_lost: AtomicUsize,
+    /// The records of topics that a tool has created in ZooKeeper. The next look reports them.
+    pub(crate) created_by_tools: Mutex<Vec<VersionedRecord>>,
     /// How many comparisons find a difference.
     pub(crate) differing: AtomicUsize,
     /// Where the log begins; earlier records came in a snapshot.
@@ -100,6 +108,10 @@ impl Calls {
             loads_refused: AtomicUsize::new(0),
             ahead: Mutex::default(),
             shared: watch::Sender::new(None),
+            emptied: Mutex::default(),
+            finding: watch::Sender::new(true),
+            restores_lost: AtomicUsize::new(0),
+            created_by_tools: Mutex::default(),
             differing: AtomicUsize::new(0),
             begins_at: AtomicI64::new(0),
             growing: AtomicUsize::new(0),
@@ -363,19 +375,52 @@ impl SharedSettings for WritingBrokers {
     async fn lacking(&mut self, image: &MetadataImage, _everything: bool) -> Result<Vec<VersionedRecord>> {
         self.calls.pass("lacking").await;
         let there = self.there.borrow().clone().unwrap_or_default();
-        Ok(leads_to(&shared_in(image), &there))
+        let created = std::mem::take(&mut *self.calls.created_by_tools.lock().expect("no panic"));
+        Ok([leads_to(&shared_in(image), &there), self.removals(image), created].concat())
     }
 
     async fn change(&mut self, before: &MetadataImage, after: &MetadataImage) -> Result<Vec<VersionedRecord>> {
         self.calls.pass("change").await;
         let there = self.there.borrow().clone().unwrap_or_default();
-        let lacking = leads_to(&shared_in(before), &there);
+        let lacking = [leads_to(&shared_in(before), &there), self.removals(before)].concat();
         if lacking.is_empty() {
             self.calls.shared.send_replace(Some(shared_in(after)));
             self.calls.pass("changed").await;
         }
         Ok(lacking)
     }
+
+    async fn find_empty_configs(&mut self, _: &MetadataImage, topics: Vec<Arc<str>>) -> Result<Vec<EmptyConfigs>> {
+        self.calls.pass("find_empty_configs").await;
+        self.calls.finding.subscribe().wait_for(|finding| *finding).await.expect("the sender is ours");
+        let emptied = self.calls.emptied.lock().expect("no panic");
+        let empty = topics.into_iter().filter(|topic| emptied.contains(topic));
+        Ok(empty.map(|topic| EmptyConfigs { topic, version: 1 }).collect())
+    }
+
+    async fn restore_configs(&mut self, _: &MetadataImage, empty: Vec<EmptyConfigs>) -> Result<()> {
+        self.calls.pass("restore_configs").await;
+        if !take(&self.calls.restores_lost) {
+            self.calls.emptied.lock().expect("no panic").retain(|topic| empty.iter().all(|it| it.topic != *topic));
+        }
+        Ok(())
+    }
+}
+
+impl WritingBrokers {
+    /// The records that remove the configs of the emptied topics from `image`.
+    fn removals(&self, image: &MetadataImage) -> Vec<VersionedRecord> {
+        let emptied = self.calls.emptied.lock().expect("no panic");
+        let configured = emptied.iter().filter(|topic| image.config(&ConfigResource::topic(&***topic)).is_some());
+        configured.map(|topic| retention(topic, None)).collect()
+    }
+}
+
+/// A topic's `retention.ms`, as a record.
+pub(crate) fn retention(topic: &str, value: Option<&str>) -> VersionedRecord {
+    let (resource_type, resource_name) = (ConfigResourceType::Topic.code(), topic.to_owned());
+    let (name, value) = ("retention.ms".to_owned(), value.map(str::to_owned));
+    VersionedRecord::new(ConfigRecord { resource_type, resource_name, name, value, ..Default::default() }, 0)
 }
 
 #[async_trait]

@@ -212,6 +212,14 @@ impl Actor {
                 let result = self.lacking(&image, everything).await;
                 let _ = answer.send(result);
             }
+            Command::FindEmptyConfigs { image, topics, answer } => {
+                let result = self.find_empty_configs(&image, topics).await;
+                let _ = answer.send(result);
+            }
+            Command::RestoreConfigs { image, empty, answer } => {
+                let result = self.restore_configs(&image, empty).await;
+                let _ = answer.send(result);
+            }
             Command::Change { before, after, answer } => {
                 let result = self.change(&before, &after).await;
                 let _ = answer.send(result);
@@ -239,7 +247,6 @@ impl Actor {
         }
         if let Some(mut done) = self.queue.pop_front() {
             done.answer(Ok(done.batch.end()));
-            self.look_after_new_topics(&done.batch);
             self.cursor.batch = self.cursor.batch.saturating_sub(1);
         }
     }

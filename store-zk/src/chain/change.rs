@@ -24,14 +24,12 @@ use super::batch::OPS_PER_MULTI_MAX;
 use super::difference::is_setting;
 use super::edit::{Edit, Rewrite};
 use super::held_back::{self, Znodes};
-use super::overwritten::find_overwritten;
 use super::shared::{SharedSettings, expected};
 use super::window::Failure;
 use crate::client::{CreateMode, ZkOp};
 use crate::error::malformed;
 use crate::project::{Entity, ProjectionContext, Projector, Settings, notification, project};
 use crate::znode::config::ConfigZnode;
-use crate::znode::notification::Notification;
 use crate::znode::path::Place;
 use crate::znode::{Malformed, Znode, path};
 
@@ -46,7 +44,7 @@ const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(5);
 enum Round {
     /// ZooKeeper has the change.
     Made,
-    /// Something was sent, so the znodes must be read again.
+    /// The change was sent, and must be checked.
     Sent,
     /// Nothing was sent, because the log lacks these records.
     Lacking(Vec<VersionedRecord>),
@@ -137,13 +135,7 @@ impl Actor {
         if !*sent && !self.is_restored() {
             let lacking = self.lacking_there(before, edits, &found);
             if !lacking.is_empty() {
-                let entities: Vec<Entity> = edits.keys().filter_map(|path| Entity::at(path)).collect();
-                let overwritten = find_overwritten(&self.reader(), before, &entities).await?;
-                if overwritten.is_empty() {
-                    return Ok(Round::Lacking(lacking));
-                }
-                self.restore_first_configs(before, overwritten).await?;
-                return Ok(Round::Sent);
+                return Ok(Round::Lacking(lacking));
             }
         }
         let groups = self.rewrites(edits, &found, *sent)?;
@@ -261,16 +253,12 @@ impl Actor {
 
     /// The operation that notifies brokers of a change of the znode at `path`.
     pub(super) fn announcement(&self, path: &str) -> Option<ZkOp> {
-        notification(path).map(|notification| self.creation_of(notification))
-    }
-
-    pub(super) fn creation_of(&self, notification: Notification) -> ZkOp {
-        ZkOp::Create {
+        notification(path).map(|notification| ZkOp::Create {
             path: notification.prefix.to_owned(),
             data: notification.data,
             acl: super::acl_of(notification.prefix, self.options.secure),
             mode: CreateMode::PersistentSequential,
-        }
+        })
     }
 
     /// Packs as many groups into each multi as fit.

@@ -8,7 +8,7 @@
 //!   [`notifications`]: the removal of old ones; [`left_out`]: what is too large for a request.
 //! - [`shared`]: the settings that brokers write too, so that ZooKeeper decides them; [`change`]: how the log's clients
 //!   change them; [`edit`]: such a change of one znode; [`difference`]: the difference between two contents;
-//!   [`held_back`]: what the log can't hold; [`overwritten`]: first configs that a broker has emptied by accident.
+//!   [`held_back`]: what the log can't hold; [`first_configs`]: those of a new topic that a broker has emptied by accident.
 //! - [`producer_ids`]: producer ids that other controllers hand out meanwhile.
 //! - [`newer_states`]: leaders and ISRs that another controller has written; [`guard`]: the child of `/controller`.
 //! - [`writer`]: the chain's handle, which implements [`StoreWriter`](metadata_core::store::StoreWriter).
@@ -22,12 +22,12 @@ mod change;
 pub(crate) mod claim;
 mod difference;
 mod edit;
+mod first_configs;
 mod guard;
 mod held_back;
 mod left_out;
 mod newer_states;
 mod notifications;
-mod overwritten;
 mod producer_ids;
 mod settle;
 mod shared;

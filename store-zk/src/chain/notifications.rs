@@ -12,7 +12,7 @@ use crate::client::{ReadOutcome, ZkCode, ZkError, ZkOp, ZkRead};
 use crate::znode::path;
 
 /// How long a notification is kept (Kafka: `CHANGE_EXPIRATION_MS`).
-pub(super) const KEPT_FOR_MS: i64 = 15 * 60 * 1000;
+const KEPT_FOR_MS: i64 = 15 * 60 * 1000;
 
 /// How often old notifications are removed.
 pub(super) const SWEEP_EVERY: Duration = Duration::from_secs(5 * 60);

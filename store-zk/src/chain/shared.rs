@@ -9,21 +9,17 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::time::Duration;
 
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::id::ZkVersion;
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::AfterClaim;
 use metadata_core::record::VersionedRecord;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
 
 use super::actor::Actor;
 use super::difference::is_setting;
 use super::held_back::{self, Change, HeldBack, Znodes};
-use super::overwritten::{Overwritten, Restorations, find_overwritten};
 use super::sync::{DELETIONS_ALWAYS_ALLOWED, ENTITIES_PER_CHUNK, actual, entities};
 use crate::client::{Stat, WatchEvent, ZkSession, watch_children};
 use crate::compare::says_nothing;
@@ -32,9 +28,7 @@ use crate::import::{Importer, Problem, Remedy, derived_topic_id};
 use crate::project::{Entity, EntityKind, Projector};
 use crate::read::{BulkReader, topics_of};
 use crate::znode::acl::PatternType;
-use crate::znode::notification::{
-    decode_acl_change, decode_config_change, decode_extended_acl_change, decode_silent_since,
-};
+use crate::znode::notification::{decode_acl_change, decode_config_change, decode_extended_acl_change};
 use crate::znode::path::Place;
 use crate::znode::{Znode, path};
 
@@ -58,22 +52,6 @@ pub(super) struct SharedSettings {
     held_back: BTreeMap<Entity, BTreeMap<String, HeldBack>>,
     /// Entities whose settings the log has kept although ZooKeeper no longer has any.
     missing: BTreeSet<Entity>,
-    /// Entities that are to be looked at although nothing was announced of them, by the time when that is due.
-    due: BTreeMap<Instant, Vec<Entity>>,
-    /// Tasks that signal those times.
-    timers: JoinSet<()>,
-    restorations: Restorations,
-}
-
-/// The result of a look.
-#[derive(Default)]
-struct Findings {
-    /// What the log lacks.
-    records: Vec<VersionedRecord>,
-    /// Topics whose emptied configs the log must not take over.
-    overwritten: Overwritten,
-    /// Topics whose configs were put back by mistake, and the versions of these.
-    announced_late: Vec<(Arc<str>, ZkVersion)>,
 }
 
 /// How many children were ever created below a znode, which is the number that ZooKeeper gives to the next one. The
@@ -85,16 +63,7 @@ fn ever_made(parent: Option<Stat>) -> i32 {
 impl SharedSettings {
     pub(super) fn watch(session: &Arc<dyn ZkSession>, noticed: Arc<Notify>) -> Self {
         let (watching, seen) = (JoinSet::new(), HashMap::new());
-        let mut this = Self {
-            noticed,
-            watching,
-            seen,
-            held_back: BTreeMap::new(),
-            missing: BTreeSet::new(),
-            due: BTreeMap::new(),
-            timers: JoinSet::new(),
-            restorations: Restorations::default(),
-        };
+        let mut this = Self { noticed, watching, seen, held_back: BTreeMap::new(), missing: BTreeSet::new() };
         this.watch_anew(session);
         this
     }
@@ -104,25 +73,6 @@ impl SharedSettings {
         for root in ANNOUNCEMENTS.into_iter().map(|(root, _)| root).chain([path::TOPICS]) {
             self.watching.spawn(follow(Arc::clone(session), root, Arc::clone(&self.noticed)));
         }
-    }
-
-    /// Arranges a look at these entities after `delay`.
-    pub(super) fn look_again(&mut self, entities: Vec<Entity>, delay: Duration) {
-        if entities.is_empty() {
-            return;
-        }
-        let (at, noticed) = (Instant::now() + delay, Arc::clone(&self.noticed));
-        self.due.entry(at).or_default().extend(entities);
-        while self.timers.try_join_next().is_some() {}
-        self.timers.spawn(async move {
-            sleep_until(at).await;
-            noticed.notify_one();
-        });
-    }
-
-    fn take_due(&mut self) -> Vec<Entity> {
-        let now = Instant::now();
-        self.due.extract_if(..=now, |_, _| true).flat_map(|(_, entities)| entities).collect()
     }
 
     pub(super) fn is_missing(&self, entity: &Entity) -> bool {
@@ -167,38 +117,19 @@ impl SharedSettings {
         for ((root, _), znode) in unread.iter().zip(found) {
             // They are kept for a quarter of an hour. If one is gone, this look is too late.
             let Some(znode) = znode else { return Ok(None) };
-            let Some(entity) = entity_of(root, &znode) else { continue };
-            if znode.content().and_then(decode_silent_since).is_some() {
-                self.restorations.note(&entity);
-            }
-            announced.insert(entity);
+            announced.extend(entity_of(root, &znode));
         }
         Ok(Some(announced))
     }
 }
 
-/// A change notification.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Announcement {
-    pub(super) zxid: i64,
-    /// By ZooKeeper's clock.
-    pub(super) time_ms: i64,
-    /// Only if it announces configs that were put back: see [`super::overwritten`].
-    pub(super) silent_since: Option<i64>,
-}
-
-/// All notifications that still exist, which are those of the last quarter of an hour, by subject and oldest first.
-pub(super) async fn recent_announcements(reader: &BulkReader) -> Result<BTreeMap<Entity, Vec<Announcement>>> {
-    let mut announced = BTreeMap::<_, Vec<_>>::new();
+/// The subjects of all notifications that still exist: those of the last quarter of an hour.
+async fn recently_announced(reader: &BulkReader) -> Result<BTreeSet<Entity>> {
+    let mut announced = BTreeSet::new();
     for (root, _) in ANNOUNCEMENTS {
         let names = reader.children(root).await?;
-        let found = reader.nodes_with_stats(names.iter().map(|name| format!("{root}/{name}")).collect()).await?;
-        for node in found.into_iter().flatten() {
-            let (zxid, time_ms, silent_since) = (node.stat.czxid, node.stat.ctime_ms, decode_silent_since(&node.data));
-            if let Some(entity) = entity_of(root, &node.into()) {
-                announced.entry(entity).or_default().push(Announcement { zxid, time_ms, silent_since });
-            }
-        }
+        let found = reader.nodes(names.iter().map(|name| format!("{root}/{name}")).collect()).await?;
+        announced.extend(found.iter().flatten().filter_map(|znode| entity_of(root, znode)));
     }
     Ok(announced)
 }
@@ -259,14 +190,10 @@ impl Actor {
                 shared.seen.clear();
             }
             let looked = self.look(&mut shared, image).await;
-            self.shared = Some(shared);
-            let looked = match looked {
-                Ok(findings) => self.repair_configs(image, findings).await,
-                Err(error) => Err(error),
-            };
-            if let (Err(_), Some(shared)) = (&looked, &mut self.shared) {
+            if looked.is_err() {
                 shared.seen.clear();
             }
+            self.shared = Some(shared);
             self.tell_held_back();
             match looked.map_err(|error| (self.lost(&error), error)) {
                 Ok(records) => return Ok(records),
@@ -290,27 +217,15 @@ impl Actor {
         Ok(())
     }
 
-    /// Makes the writes that a look has found to be due, and returns its records.
-    async fn repair_configs(&mut self, image: &MetadataImage, findings: Findings) -> Result<Vec<VersionedRecord>> {
-        self.withdraw_restorations(findings.announced_late).await?;
-        self.restore_first_configs(image, findings.overwritten).await?;
-        Ok(findings.records)
-    }
-
-    async fn look(&mut self, shared: &mut SharedSettings, image: &MetadataImage) -> Result<Findings> {
-        let due = shared.take_due();
+    async fn look(&mut self, shared: &mut SharedSettings, image: &MetadataImage) -> Result<Vec<VersionedRecord>> {
         let (reader, context, import) = (self.reader(), self.context(true), self.import_context(image));
         let session = Arc::clone(self.window.session());
         let projector = Projector::new(image, &context);
         if self.is_restored() {
             // Even a change that a broker has just made is on top of the old content of its znode.
-            let records = self.made_by_brokers(shared, &session, &reader, image).await?;
-            return Ok(Findings { records, ..Findings::default() });
+            return self.made_by_brokers(shared, &session, &reader, image).await;
         }
-        let mut announced = shared.announced(&session, &reader).await?;
-        if let Some(announced) = &mut announced {
-            announced.extend(due);
-        }
+        let announced = shared.announced(&session, &reader).await?;
         let everything = announced.is_none();
         let mut records = self.made_by_brokers(shared, &session, &reader, image).await?;
         let mut looked_at: Vec<Entity> = announced.into_iter().flatten().collect();
@@ -351,15 +266,12 @@ impl Actor {
                 records.extend(changes);
             }
         }
-        let emptied: Vec<Entity> = gone.iter().map(|(entity, ..)| entity.clone()).collect();
-        let overwritten = find_overwritten(&reader, image, &emptied).await?;
-        gone.retain(|(entity, ..)| !matches!(entity, Entity::Topic(name) if overwritten.contains_key(name)));
         if everything {
             if self.emptied(settled, gone.len()).is_some() {
                 // What a broker has removed it has also announced.
-                let named = recent_announcements(&reader).await?;
+                let named = recently_announced(&reader).await?;
                 let is_announced =
-                    |(entity, _, as_brokers_do): &(Entity, _, bool)| *as_brokers_do && named.contains_key(entity);
+                    |(entity, _, as_brokers_do): &(Entity, _, bool)| *as_brokers_do && named.contains(entity);
                 (gone, missing) = gone.into_iter().partition(is_announced);
             }
             let emptied = self.emptied(settled, missing.len());
@@ -373,11 +285,7 @@ impl Actor {
             tracing::info!(%entity, "a broker has removed its settings: removing them from the log");
             records.extend(changes);
         }
-        let mut announced_late = Vec::new();
-        if everything || shared.restorations.includes_any(&looked_at) {
-            announced_late = shared.restorations.read_anew(&reader).await?;
-        }
-        Ok(Findings { records, overwritten, announced_late })
+        Ok(records)
     }
 
     /// What is held back if too many of the entities with settings in the log have none in ZooKeeper. It is more likely

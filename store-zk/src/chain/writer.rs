@@ -7,7 +7,7 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::Position;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::VersionedRecord;
-use metadata_core::store::{MetadataBatch, Receipt, SharedSettings, StoreWriter, SyncReport};
+use metadata_core::store::{EmptyConfigs, MetadataBatch, Receipt, SharedSettings, StoreWriter, SyncReport};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 /// The requests to the actor.
@@ -32,6 +32,16 @@ pub(crate) enum Command {
         image: Box<MetadataImage>,
         everything: bool,
         answer: oneshot::Sender<Result<Vec<VersionedRecord>>>,
+    },
+    FindEmptyConfigs {
+        image: Box<MetadataImage>,
+        topics: Vec<Arc<str>>,
+        answer: oneshot::Sender<Result<Vec<EmptyConfigs>>>,
+    },
+    RestoreConfigs {
+        image: Box<MetadataImage>,
+        empty: Vec<EmptyConfigs>,
+        answer: oneshot::Sender<Result<()>>,
     },
     Change {
         before: Box<MetadataImage>,
@@ -102,16 +112,12 @@ impl StoreWriter for ChainWriter {
     }
 
     async fn overrule(&mut self, image: &MetadataImage, base: Option<&MetadataImage>) -> Result<SyncReport> {
-        let (answer, answered) = oneshot::channel();
-        let command = Command::FullSync { image: Box::new(image.clone()), base: base.cloned().map(Box::new), answer };
-        self.commands.send(command).map_err(|_| ended())?;
-        answered.await.unwrap_or_else(|_| Err(ended()))
+        let (image, base) = (Box::new(image.clone()), base.cloned().map(Box::new));
+        ask(&self.commands, |answer| Command::FullSync { image, base, answer }).await
     }
 
     async fn prepare_finalization(&mut self) -> Result<()> {
-        let (answer, answered) = oneshot::channel();
-        self.commands.send(Command::RemoveGuard { answer }).map_err(|_| ended())?;
-        answered.await.unwrap_or_else(|_| Err(ended()))
+        ask(&self.commands, |answer| Command::RemoveGuard { answer }).await
     }
 
     fn shared_settings(&mut self) -> Option<&mut dyn SharedSettings> {
@@ -126,16 +132,29 @@ impl SharedSettings for Shared {
     }
 
     async fn lacking(&mut self, image: &MetadataImage, everything: bool) -> Result<Vec<VersionedRecord>> {
-        let (answer, answered) = oneshot::channel();
-        let command = Command::Lacking { image: Box::new(image.clone()), everything, answer };
-        self.commands.send(command).map_err(|_| ended())?;
-        answered.await.unwrap_or_else(|_| Err(ended()))
+        ask(&self.commands, |answer| Command::Lacking { image: Box::new(image.clone()), everything, answer }).await
     }
 
     async fn change(&mut self, before: &MetadataImage, after: &MetadataImage) -> Result<Vec<VersionedRecord>> {
-        let (answer, answered) = oneshot::channel();
-        let command = Command::Change { before: Box::new(before.clone()), after: Box::new(after.clone()), answer };
-        self.commands.send(command).map_err(|_| ended())?;
-        answered.await.unwrap_or_else(|_| Err(ended()))
+        let (before, after) = (Box::new(before.clone()), Box::new(after.clone()));
+        ask(&self.commands, |answer| Command::Change { before, after, answer }).await
     }
+
+    async fn find_empty_configs(&mut self, image: &MetadataImage, topics: Vec<Arc<str>>) -> Result<Vec<EmptyConfigs>> {
+        ask(&self.commands, |answer| Command::FindEmptyConfigs { image: Box::new(image.clone()), topics, answer }).await
+    }
+
+    async fn restore_configs(&mut self, image: &MetadataImage, empty: Vec<EmptyConfigs>) -> Result<()> {
+        ask(&self.commands, |answer| Command::RestoreConfigs { image: Box::new(image.clone()), empty, answer }).await
+    }
+}
+
+/// Sends the actor a command, and waits for its answer.
+async fn ask<T>(
+    commands: &mpsc::UnboundedSender<Command>,
+    command: impl FnOnce(oneshot::Sender<Result<T>>) -> Command,
+) -> Result<T> {
+    let (answer, answered) = oneshot::channel();
+    commands.send(command(answer)).map_err(|_| ended())?;
+    answered.await.unwrap_or_else(|_| Err(ended()))
 }

@@ -108,7 +108,7 @@ impl BulkReader {
     }
 
     /// The same with each node's whole stat.
-    pub(crate) fn nodes_with_stats(&self, paths: Vec<String>) -> ManyFuture<NodeData> {
+    fn nodes_with_stats(&self, paths: Vec<String>) -> ManyFuture<NodeData> {
         self.read(paths, ZkRead::Data, data)
     }
 

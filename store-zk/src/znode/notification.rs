@@ -8,8 +8,6 @@ use super::acl::{PatternType, ResourceType};
 use super::json::{Object, ObjectWriter};
 use super::{Malformed, path};
 
-const SILENT_SINCE: &str = "silent_since_zxid";
-
 /// A notification to be created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notification {
@@ -24,13 +22,7 @@ impl Notification {
     /// for example `topics/T`, `users/U/clients/C` or `brokers/<default>` (Kafka:
     /// `ConfigEntityChangeNotificationZNode`).
     pub fn config(entity_path: &str) -> Self {
-        Self { prefix: path::CONFIG_CHANGE_PREFIX, data: config_change(entity_path).finish() }
-    }
-
-    /// A topic's configs were put back, because they were emptied and no notification after the zxid `silent_since`
-    /// stood for that. Brokers ignore the additional field.
-    pub(crate) fn restored_configs(topic: &str, silent_since: i64) -> Self {
-        let data = config_change(&format!("topics/{topic}")).int(SILENT_SINCE, silent_since).finish();
+        let data = ObjectWriter::new().int("version", 2).string("entity_path", entity_path).finish();
         Self { prefix: path::CONFIG_CHANGE_PREFIX, data }
     }
 
@@ -58,15 +50,6 @@ impl Notification {
     pub fn token(token_id: &str) -> Self {
         Self { prefix: path::TOKEN_CHANGE_PREFIX, data: Bytes::copy_from_slice(token_id.as_bytes()) }
     }
-}
-
-fn config_change(entity_path: &str) -> ObjectWriter {
-    ObjectWriter::new().int("version", 2).string("entity_path", entity_path)
-}
-
-/// The zxid in a notification of [`Notification::restored_configs`]; `None` for any other.
-pub(crate) fn decode_silent_since(data: &[u8]) -> Option<i64> {
-    Object::parse(data).ok()?.long(SILENT_SINCE).ok()
 }
 
 /// The entity path in a config change notification of version 1 or 2.

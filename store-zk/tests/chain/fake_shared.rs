@@ -11,7 +11,7 @@ use metadata_core::leadership::{AfterClaim, Expected, LogExtent};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::projection::Projection;
 use metadata_core::record::{FeatureLevelRecord, MetadataRecord, RemoveTopicRecord, VersionedRecord};
-use metadata_core::store::{MetadataStore, StoreWriter};
+use metadata_core::store::{EmptyConfigs, MetadataStore, StoreWriter};
 use store_zk::client::{CreateMode, ZkAcl, ZkOp};
 use store_zk::fake::{FakeZooKeeper, Fault};
 use store_zk::{ZkStore, ZkStoreOptions};
@@ -32,8 +32,6 @@ struct Governed {
 impl Governed {
     async fn new() -> Self {
         let (zookeeper, _) = used().await;
-        // Its topics are an hour old.
-        zookeeper.set_time_ms(3_600_000);
         let options = ZkStoreOptions { brokers_write: true, ..options() };
         let store = ZkStore::new(Arc::new(zookeeper.connector()), options);
         let (image, mut writer) = copied(&store).await;
@@ -52,6 +50,16 @@ impl Governed {
     async fn lacking(&mut self, everything: bool) -> Vec<VersionedRecord> {
         let settings = self.writer.shared_settings().expect("brokers write");
         settings.lacking(&self.image, everything).await.expect("a look")
+    }
+
+    async fn find_empty_configs(&mut self) -> Vec<EmptyConfigs> {
+        let settings = self.writer.shared_settings().expect("brokers write");
+        settings.find_empty_configs(&self.image, vec!["new".into(), "other".into()]).await.expect("a look")
+    }
+
+    async fn restore_configs(&mut self, empty: Vec<EmptyConfigs>) {
+        let settings = self.writer.shared_settings().expect("brokers write");
+        settings.restore_configs(&self.image, empty).await.expect("the chain goes on");
     }
 
     async fn is_noticed(&mut self) -> bool {
@@ -203,112 +211,44 @@ async fn what_nobody_was_told_of_is_found_by_whoever_looks_at_everything_and_by_
     }
 }
 
-/// Creates the topic `new` with a config, which a broker then empties without a notification.
-async fn overwritten() -> Governed {
+/// Creates the topics `new` and `other` with a config. A broker then empties that of `new`, without a notification.
+async fn emptied() -> Governed {
     let mut governed = Governed::new().await;
-    governed.write([topic(7, "new", 1), vec![config(2, "new", "retention.ms", Some("-1"))]].concat()).await;
-    assert_eq!(governed.lacking(false).await, []);
-    while governed.is_noticed().await {}
+    for (id, name) in [(7, "new"), (8, "other")] {
+        governed.write([topic(id, name, 1), vec![config(2, name, "retention.ms", Some("-1"))]].concat()).await;
+    }
     governed.zookeeper.foreign(vec![set("/config/topics/new", &configs(&[]))]).expect("the broker's write");
     governed
 }
 
 #[tokio::test(start_paused = true)]
-async fn first_configs_that_a_broker_has_overwritten_are_put_back_by_whatever_looks_first() {
-    for looker in ["the timer", "the next leader", "a comparison", "a client's change"] {
-        let mut governed = overwritten().await;
+async fn emptied_configs_are_found_and_put_back_with_a_notification_whichever_request_is_lost() {
+    for fault in [None, Some(Fault::DropRequest), Some(Fault::LoseReply)] {
+        let mut governed = emptied().await;
         let notifications = |it: &Governed| it.zookeeper.node("/config/changes").expect("it exists").stat.num_children;
         let before = notifications(&governed);
-        match looker {
-            "a client's change" => {
-                assert_eq!(governed.change(vec![config(2, "new", "segment.ms", Some("5"))]).await, 0);
-            }
-            "a comparison" => assert_eq!(governed.lacking(true).await, []),
-            _ => {
-                if looker == "the next leader" {
-                    governed.led_by(2).await;
-                }
-                assert!(governed.is_noticed().await, "{looker}");
-                assert_eq!(governed.lacking(false).await, [], "{looker}");
-            }
+        let mut empty = governed.find_empty_configs().await;
+        assert_eq!(empty.iter().map(|it| &*it.topic).collect::<Vec<_>>(), ["new"]);
+        if let Some(fault) = fault {
+            governed.zookeeper.fail_multi(0, fault);
         }
-        assert!(data(&governed, "/config/topics/new").contains(r#""retention.ms":"-1""#), "{looker}");
-        assert!(notifications(&governed) > before, "{looker}: brokers may have read the empty config");
-        governed.assert_in_step(looker).await;
+        for _ in 0..2 {
+            governed.restore_configs(empty).await;
+            empty = governed.find_empty_configs().await;
+        }
+        assert_eq!(notifications(&governed), before + 1, "{fault:?}: brokers may have read the empty config");
+        governed.assert_in_step(&format!("{fault:?}")).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_may_remove_the_configs_of_a_new_topic_even_if_its_broker_is_slow_to_announce_that() {
-    let mut governed = overwritten().await;
-    let zookeeper = governed.zookeeper.clone();
-    let announces = async {
-        tokio::time::sleep(Duration::from_millis(900)).await;
-        zookeeper.foreign(vec![config_told("topics/new")]).expect("the notification");
-    };
-    assert_eq!(tokio::join!(governed.lacking(true), announces).0, []);
-    assert_eq!(governed.lacking(false).await, [config(2, "new", "retention.ms", None)]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn configs_that_were_put_back_go_again_if_their_removal_is_announced_after_all() {
-    let same = set("/config/topics/new", &configs(&[("retention.ms", "-1")]));
-    for (what, seconds, write, is_removed) in [
-        ("a broker that has paused", 5, None, true),
-        ("a client that sets the same value", 5, Some(same), false),
-        ("an operator who has brokers read it again", 100, None, false),
-    ] {
-        for trouble in ["none", "the answer is lost", "a failover before it", "a failover after it"] {
-            let mut governed = overwritten().await;
-            if trouble == "the answer is lost" {
-                governed.zookeeper.fail_multi(2, Fault::LoseReply);
-            }
-            assert_eq!(governed.taken_over().await, []);
-            assert!(data(&governed, "/config/topics/new").contains("retention.ms"), "{trouble}");
-            if trouble == "a failover before it" {
-                governed.led_by(2).await;
-            }
-            assert_eq!(governed.lacking(false).await, [], "our own notification");
-            tokio::time::sleep(Duration::from_secs(seconds)).await;
-            governed.zookeeper.set_time_ms(3_600_000 + 1_000 * i64::try_from(seconds).expect("a few"));
-            governed.zookeeper.foreign(write.clone().into_iter().collect()).expect("the write");
-            governed.zookeeper.foreign(vec![config_told("topics/new")]).expect("the notification");
-            if trouble == "a failover after it" {
-                governed.led_by(2).await;
-            }
-            while governed.is_noticed().await {
-                let lacking = governed.lacking(false).await;
-                if !lacking.is_empty() {
-                    governed.write(lacking).await;
-                }
-            }
-            let configs = governed.image.config(&ConfigResource::topic("new"));
-            assert_eq!(configs.is_none(), is_removed, "{what}, {trouble}");
-            governed.assert_in_step(what).await;
-        }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_removal_stays_if_no_controller_has_run_for_so_long_that_its_notification_may_be_gone() {
-    let mut governed = overwritten().await;
-    governed.zookeeper.set_time_ms(3_600_000 + 16 * 60_000);
-    governed.led_by(2).await;
-    assert_eq!(governed.taken_over().await, [config(2, "new", "retention.ms", None)]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn first_configs_come_back_whichever_write_of_the_repair_is_lost() {
-    for (multi, fault) in (0..3).flat_map(|multi| [(multi, Fault::DropRequest), (multi, Fault::LoseReply)]) {
-        let mut governed = overwritten().await;
-        governed.zookeeper.fail_multi(multi, fault);
-        // Ten seconds at most, which is before the last look at a new topic.
-        for _ in 0..10 {
-            if governed.is_noticed().await {
-                assert_eq!(governed.lacking(false).await, [], "{multi} {fault:?}");
-            }
-        }
-        governed.assert_in_step(&format!("{multi} {fault:?}")).await;
+async fn configs_that_were_written_since_they_were_found_empty_are_not_put_back() {
+    for written in [configs(&[]), configs(&[("segment.ms", "5")])] {
+        let mut governed = emptied().await;
+        let empty = governed.find_empty_configs().await;
+        governed.zookeeper.foreign(vec![set("/config/topics/new", &written)]).expect("a client's change");
+        governed.restore_configs(empty).await;
+        assert_eq!(data(&governed, "/config/topics/new"), written);
     }
 }
 

@@ -9,8 +9,8 @@ use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{Expected, KraftLeadership};
 use metadata_core::record::{MetadataRecord, VersionedRecord};
 use metadata_core::store::{
-    Capability, Claimed, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter, Survey,
-    SyncReport,
+    Capability, Claimed, EmptyConfigs, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter,
+    Survey, SyncReport,
 };
 use migration::{State, Status};
 use store_zk::ZkStore;
@@ -150,6 +150,14 @@ impl SharedSettings for SimWriter {
             return Ok(Vec::new());
         }
         self.settings()?.change(before, after).await
+    }
+
+    async fn find_empty_configs(&mut self, image: &MetadataImage, topics: Vec<Arc<str>>) -> Result<Vec<EmptyConfigs>> {
+        self.settings()?.find_empty_configs(image, topics).await
+    }
+
+    async fn restore_configs(&mut self, image: &MetadataImage, empty: Vec<EmptyConfigs>) -> Result<()> {
+        self.settings()?.restore_configs(image, empty).await
     }
 }
 

@@ -125,9 +125,12 @@ fn telling(log: &MemLog, channel: &Arc<RecordedChannel>) -> Telling {
         Arc::<RecordedChannel>::clone(channel),
         "PLAINTEXT".to_owned(),
         BTreeMap::new(),
-        watch::channel(Some(KRaftLeaderEpoch(i32::MAX))).1,
-        watch::channel(None).1,
-        None,
+        Sources {
+            elected: watch::channel(Some(KRaftLeaderEpoch(i32::MAX))).1,
+            present: watch::channel(None).1,
+            announcer: None,
+            disclosure: Disclosure::default(),
+        },
     );
     drop(tokio::spawn(work));
     telling

@@ -1,0 +1,56 @@
+//! Finds and puts back the configs that a topic was created with, after a broker has emptied them by accident. The dual
+//! writer knows when it is an accident: `migration/src/first_configs.rs`.
+
+use std::sync::Arc;
+
+use metadata_core::error::Result;
+use metadata_core::id::ZkVersion;
+use metadata_core::image::MetadataImage;
+use metadata_core::store::EmptyConfigs;
+
+use super::actor::Actor;
+use super::shared::expected;
+use crate::client::ZkOp;
+use crate::compare::says_nothing;
+use crate::project::{Entity, Projector};
+use crate::znode::path::{self, Place};
+
+impl Actor {
+    /// Those of `topics` whose config znode exists and is empty.
+    pub(super) async fn find_empty_configs(
+        &mut self,
+        image: &MetadataImage,
+        topics: Vec<Arc<str>>,
+    ) -> Result<Vec<EmptyConfigs>> {
+        let found = loop {
+            self.stand_at(image).await?;
+            match self.reader().nodes(topics.iter().map(|name| path::topic_config(name)).collect()).await {
+                Ok(found) => break found,
+                Err(error) => match self.lost(&error) {
+                    Some(failure) => self.settle(failure).await,
+                    None => return Err(error),
+                },
+            }
+        };
+        let empty = topics.into_iter().zip(found).filter_map(|(topic, znode)| {
+            let znode = znode.filter(|znode| says_nothing(&Place::TopicConfig(&topic), znode.content()))?;
+            Some(EmptyConfigs { topic, version: znode.version.0.into() })
+        });
+        Ok(empty.collect())
+    }
+
+    /// Writes the configs of `image` over each znode that still has its version. Each write is sent once.
+    pub(super) async fn restore_configs(&mut self, image: &MetadataImage, empty: Vec<EmptyConfigs>) -> Result<()> {
+        let context = self.context(true);
+        let projector = Projector::new(image, &context);
+        for EmptyConfigs { topic, version } in empty {
+            self.stand_at(image).await?;
+            let znode = path::topic_config(&topic);
+            let data = expected(&projector, &Entity::Topic(topic)).remove(&znode).and_then(|it| it.data);
+            let (Some(data), Ok(version)) = (data, i32::try_from(version)) else { continue };
+            let write = ZkOp::set_data(znode.as_str(), data, Some(ZkVersion(version)));
+            self.write_alone([write].into_iter().chain(self.announcement(&znode)).collect()).await?;
+        }
+        Ok(())
+    }
+}
