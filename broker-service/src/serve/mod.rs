@@ -410,6 +410,7 @@ impl Serving {
         options: ServeOptions,
     ) -> Result<(Self, impl Future<Output = ()> + Send + 'static), NotListening> {
         let (security, limits, among) = (options.security.clone(), options.limits, options.among_brokers.clone());
+        let node_id = options.node_id;
         let service = Arc::new(BrokerService::new(log, migration, writer, options));
         let asked = || Arc::<BrokerService>::clone(&service);
         let port = wire::listen(listen, asked(), limits, security).await;
@@ -420,7 +421,8 @@ impl Serving {
         {
             let at = format!("{}:{}", endpoint.host, endpoint.port);
             let channel = among.as_ref().map(|among| among.channel.clone()).unwrap_or_default();
-            let neighbours = Arc::new(RegisteredBrokers::new(Arc::clone(&service.log), name.clone(), channel));
+            let own = (node_id, endpoint.clone());
+            let neighbours = Arc::new(RegisteredBrokers::new(Arc::clone(&service.log), name.clone(), own, channel));
             let login = match (by_certificate, endpoint.security_protocol >= SASL_PLAINTEXT) {
                 (true, _) => ClientLogin::Certificate,
                 (false, true) => ClientLogin::Sasl,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
+use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use metadata_core::id::NodeId;
 use metadata_core::image::Endpoint;
@@ -11,20 +12,28 @@ use metadata_core::log::MetadataLog;
 use migration::propagate::deputies;
 
 use crate::channel::{ChannelSecurity, ask_broker};
+use crate::convert::text;
 use crate::wire::{Neighbour, Neighbours};
 
 /// The brokers in the log, at their inter-broker listener.
 pub(super) struct RegisteredBrokers {
     log: Arc<dyn MetadataLog>,
     listener: String,
+    /// This controller's id, and its address at that listener.
+    own: (NodeId, Endpoint),
     security: ChannelSecurity,
     /// Counts up, so that requests are spread over all brokers.
     turn: AtomicUsize,
 }
 
 impl RegisteredBrokers {
-    pub(super) fn new(log: Arc<dyn MetadataLog>, listener: String, security: ChannelSecurity) -> Self {
-        Self { log, listener, security, turn: AtomicUsize::new(0) }
+    pub(super) fn new(
+        log: Arc<dyn MetadataLog>,
+        listener: String,
+        own: (NodeId, Endpoint),
+        security: ChannelSecurity,
+    ) -> Self {
+        Self { log, listener, own, security, turn: AtomicUsize::new(0) }
     }
 
     /// An unfenced broker, and its address.
@@ -55,5 +64,14 @@ impl Neighbours for RegisteredBrokers {
         let image = self.log.image();
         let best = deputies(&image, &self.listener);
         !best.is_empty() && best.iter().all(|(id, _)| *id != than)
+    }
+
+    async fn own_entry(&self) -> Option<MetadataResponseBroker> {
+        let (id, Endpoint { host, port, .. }) = &self.own;
+        let leads = self.log.leadership(None).await.ok()?.active;
+        let is_listed =
+            leads && self.log.image().cluster().brokers().any(|(_, it)| it.is_migrating_zk_broker && !it.fenced);
+        let entry = MetadataResponseBroker::default().with_node_id(id.0.into());
+        is_listed.then(|| entry.with_host(text(host)).with_port((*port).into()))
     }
 }

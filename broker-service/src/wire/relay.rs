@@ -2,16 +2,18 @@
 //!
 //! Brokers without migration settings, and all of their clients, treat a controller as one of the brokers, and send it
 //! any request that brokers get. Requests for a controller are answered here. All others are relayed to a broker, byte
-//! for byte, and so are its responses. This includes authentication, so a broker checks the credentials, and knows the
+//! for byte, and so are its responses, except for the list of brokers (`listing.rs`). This includes authentication, so a broker checks the credentials, and knows the
 //! client. Only certificates and Kerberos tickets, which are made out for this host, are checked here (`alone.rs`).
 
 mod alone;
+mod listing;
 mod login;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
-use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, ProduceRequest};
+use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
+use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, MetadataRequest, ProduceRequest};
 use kafka_protocol::protocol::Request as _;
 use metadata_core::id::NodeId;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -23,7 +25,8 @@ use super::connection::{Caller, Exchange, Service, Stream};
 use super::frame::next_frame;
 use crate::kerberos::{Acceptor, GSSAPI};
 
-/// Larger responses are not examined: those to SaslAuthenticate and ApiVersions have a few hundred bytes.
+/// The most of a response that is examined. Those to SaslAuthenticate and ApiVersions have a few hundred bytes, and a
+/// list of brokers some dozens for each.
 const LOOKED_AT_MAX: usize = 1 << 20;
 
 /// The brokers to which requests are relayed.
@@ -43,6 +46,9 @@ pub trait Neighbours: Send + Sync + 'static {
 
     /// Whether another broker would be a better choice than this one, so that the client should reconnect.
     fn has_better(&self, than: NodeId) -> bool;
+
+    /// This controller as clients are to see it among the brokers; `None` unless brokers send their clients to it.
+    async fn own_entry(&self) -> Option<MetadataResponseBroker>;
 }
 
 /// Which server a request is for.
@@ -100,13 +106,23 @@ impl Neighbour {
         Ok(answer.into())
     }
 
-    /// Relays a response of any length.
-    async fn hand_answer(&mut self, to: &mut (impl AsyncWrite + Unpin)) -> Result<(), String> {
+    /// Relays a response of any length. `edit` may replace its beginning, of which it gets `looked_at` bytes at most.
+    async fn hand_answer(
+        &mut self,
+        to: &mut (impl AsyncWrite + Unpin),
+        looked_at: usize,
+        edit: impl FnOnce(&Bytes) -> Option<Bytes>,
+    ) -> Result<(), String> {
         let ended = |error: std::io::Error| format!("a response of broker {} could not be relayed: {error}", self.id);
-        let length = self.stream.read_u32().await.map_err(ended)?;
-        to.write_all(&length.to_be_bytes()).await.map_err(ended)?;
-        let handed = tokio::io::copy(&mut (&mut self.stream).take(u64::from(length)), to).await.map_err(ended)?;
-        if handed < u64::from(length) {
+        let length = self.stream.read_u32().await.map_err(ended)? as usize;
+        let mut start = vec![0; length.min(looked_at)];
+        self.stream.read_exact(&mut start).await.map_err(ended)?;
+        let (rest, start) = (length - start.len(), Bytes::from(start));
+        let start = edit(&start).unwrap_or(start);
+        let length = u32::try_from(start.len() + rest).map_err(|error| ended(std::io::Error::other(error)))?;
+        to.write_all(&[&length.to_be_bytes(), &start[..]].concat()).await.map_err(ended)?;
+        let handed = tokio::io::copy(&mut (&mut self.stream).take(rest as u64), to).await.map_err(ended)?;
+        if handed < rest as u64 {
             return Err(format!("broker {} closed the connection in the middle of a response", self.id));
         }
         to.flush().await.map_err(ended)
@@ -206,10 +222,22 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             }
             None => {
                 login.passed_unread(&frame);
-                connected.hand_answer(&mut exchange.stream).await?;
+                let own = match metadata_version(&frame) {
+                    Some(version) => neighbours.own_entry().await.map(|own| (version, own)),
+                    None => None,
+                };
+                let looked_at = if own.is_some() { LOOKED_AT_MAX } else { 0 };
+                let edit =
+                    |start: &Bytes| own.and_then(|(version, own)| listing::with_controller(start, version, &own));
+                connected.hand_answer(&mut exchange.stream, looked_at, edit).await?;
             }
         }
     }
+}
+
+/// The version of a request for Metadata; `None` for any other request.
+fn metadata_version(frame: &[u8]) -> Option<i16> {
+    frame.strip_prefix(&MetadataRequest::KEY.to_be_bytes())?.first_chunk().copied().map(i16::from_be_bytes)
 }
 
 /// Whether a request with this key is for a controller, if the client's identity is known.

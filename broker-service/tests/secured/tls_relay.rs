@@ -55,6 +55,10 @@ impl Neighbours for OneBroker {
     fn has_better(&self, _: NodeId) -> bool {
         false
     }
+
+    async fn own_entry(&self) -> Option<kafka_protocol::messages::metadata_response::MetadataResponseBroker> {
+        None
+    }
 }
 
 async fn frame(stream: &mut (impl AsyncRead + Unpin)) -> std::io::Result<Vec<u8>> {

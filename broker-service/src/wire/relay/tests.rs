@@ -50,6 +50,10 @@ impl Neighbours for One {
     fn has_better(&self, _: NodeId) -> bool {
         false
     }
+
+    async fn own_entry(&self) -> Option<MetadataResponseBroker> {
+        Some(MetadataResponseBroker::default().with_node_id(3000.into()))
+    }
 }
 
 /// A broker that answers each request with its API key, or with what `special` returns.
@@ -120,6 +124,24 @@ impl Client {
         assert_eq!(answer[..4], 77_i32.to_be_bytes());
         Some(answer.split_off(4))
     }
+}
+
+#[tokio::test]
+async fn a_client_is_not_told_that_the_controller_which_it_has_asked_does_not_exist() {
+    use kafka_protocol::messages::MetadataResponse;
+    use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+
+    // More than the relay looks at.
+    let topic = MetadataResponseTopic::default().with_name(Some(text(&"t".repeat(200)).into()));
+    let theirs = MetadataResponse::default().with_controller_id(1.into()).with_topics(vec![topic; LOOKED_AT_MAX / 100]);
+    let mut bytes = BytesMut::new();
+    theirs.encode(&mut bytes, 4).unwrap();
+    let neighbours = One(broker(move |_| Some(bytes.to_vec())).await);
+    let expected =
+        theirs.with_controller_id(3000.into()).with_brokers(neighbours.own_entry().await.into_iter().collect());
+    let (mut client, _, _relaying) = Client::of(neighbours, false);
+    let answer = client.ask(&MetadataRequest::default(), 4).await.unwrap();
+    assert!(MetadataResponse::decode(&mut Bytes::from(answer), 4).unwrap() == expected);
 }
 
 #[tokio::test]

@@ -1,0 +1,145 @@
+//! Adds the controller to a Metadata response that a broker in KRaft mode has written.
+//!
+//! Brokers in ZooKeeper mode send clients to the controller, and those in KRaft mode don't list it. If it relayed such a
+//! list, it would tell its own client that it does not exist. librdkafka then drops the connection, and fails the request
+//! that it came for with `_DESTROY_BROKER`.
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
+use kafka_protocol::protocol::{Decodable as _, Encodable as _};
+
+/// The first version of each: the id of the controller, that of the cluster, the throttle time, and compact encodings.
+const CONTROLLER_SINCE: i16 = 1;
+const CLUSTER_ID_SINCE: i16 = 2;
+const THROTTLE_SINCE: i16 = 3;
+const FLEXIBLE_SINCE: i16 = 9;
+
+/// The last version that `kafka_protocol` has, and the last that is known to begin in the same way: 13 only adds an error
+/// code at the end (KIP-1102).
+const DECODED_MAX: i16 = 12;
+const KNOWN_MAX: i16 = 13;
+
+/// `start` is the beginning of a response, from its correlation id on; the topics that follow may be too large to be
+/// decoded. Returns it with `own` as one of the brokers, and as the controller; `None` if it lists `own` already, ends too
+/// early, or has an unknown version.
+pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataResponseBroker) -> Option<Bytes> {
+    let version = (version <= KNOWN_MAX).then(|| version.min(DECODED_MAX))?;
+    let is_flexible = version >= FLEXIBLE_SINCE;
+    let mut rest = start.clone();
+    // The correlation id, no tagged fields, and the throttle time.
+    let before = take(&mut rest, 4 + usize::from(is_flexible) + if version >= THROTTLE_SINCE { 4 } else { 0 })?;
+    let count = if is_flexible { varint(&mut rest)?.checked_sub(1)? } else { rest.try_get_u32().ok()? };
+    let mut brokers = Vec::new();
+    for _ in 0..count {
+        brokers.push(MetadataResponseBroker::decode(&mut rest, version).ok()?);
+    }
+    if brokers.iter().any(|broker| broker.node_id == own.node_id) {
+        return None;
+    }
+    let mut changed = BytesMut::from(&before[..]);
+    if is_flexible {
+        put_varint(&mut changed, count + 2)
+    } else {
+        changed.put_u32(count + 1)
+    }
+    brokers.iter().chain([own]).try_for_each(|broker| broker.encode(&mut changed, version)).ok()?;
+    if version >= CLUSTER_ID_SINCE {
+        let mut after = rest.clone();
+        let length = match is_flexible {
+            true => varint(&mut after)?.saturating_sub(1) as usize,
+            false => usize::try_from(after.try_get_i16().ok()?).unwrap_or(0),
+        };
+        let with_length = rest.len() - after.len() + length;
+        changed.put(take(&mut rest, with_length)?);
+    }
+    if version >= CONTROLLER_SINCE {
+        take(&mut rest, 4)?;
+        changed.put_i32(own.node_id.0);
+    }
+    changed.put(rest);
+    Some(changed.freeze())
+}
+
+fn take(bytes: &mut Bytes, count: usize) -> Option<Bytes> {
+    (bytes.len() >= count).then(|| bytes.split_to(count))
+}
+
+fn varint(bytes: &mut Bytes) -> Option<u32> {
+    let mut value = 0;
+    for shift in [0, 7, 14] {
+        let byte = bytes.try_get_u8().ok()?;
+        value |= u32::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(value);
+        }
+    }
+    None
+}
+
+fn put_varint(bytes: &mut BytesMut, mut value: u32) {
+    while value >= 0x80 {
+        bytes.put_u8(value.to_le_bytes()[0] | 0x80);
+        value >>= 7;
+    }
+    bytes.put_u8(value.to_le_bytes()[0]);
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+    use kafka_protocol::messages::{BrokerId, MetadataResponse, ResponseHeader, TopicName};
+    use kafka_protocol::protocol::{HeaderVersion as _, Message as _};
+
+    use super::*;
+    use crate::convert::text;
+
+    fn broker(id: i32) -> MetadataResponseBroker {
+        MetadataResponseBroker::default().with_node_id(BrokerId(id)).with_host(text("host")).with_port(id)
+    }
+
+    fn response(brokers: impl Iterator<Item = i32>, controller: i32, version: i16) -> Bytes {
+        let response = MetadataResponse::default()
+            .with_brokers(brokers.map(broker).collect())
+            .with_cluster_id((version >= CLUSTER_ID_SINCE).then(|| text("cluster")))
+            .with_controller_id(BrokerId(if version >= CONTROLLER_SINCE { controller } else { -1 }))
+            .with_topics(vec![MetadataResponseTopic::default().with_name(Some(TopicName(text("orders"))))]);
+        let mut bytes = BytesMut::new();
+        ResponseHeader::default()
+            .with_correlation_id(7)
+            .encode(&mut bytes, MetadataResponse::header_version(version))
+            .unwrap();
+        response.encode(&mut bytes, version).unwrap();
+        bytes.freeze()
+    }
+
+    #[test]
+    fn the_controller_is_added_in_every_version_and_nothing_else_changes() {
+        for version in 0..=MetadataResponse::VERSIONS.max {
+            // With 126 the compact length gets another byte.
+            for count in [0, 3, 126] {
+                let expected = response((0..count).chain([3000]), 3000, version);
+                assert_eq!(
+                    with_controller(&response(0..count, 1, version), version, &broker(3000)),
+                    Some(expected.clone())
+                );
+                assert_eq!(with_controller(&expected, version, &broker(3000)), None, "it is listed");
+            }
+        }
+    }
+
+    #[test]
+    fn the_version_that_librdkafka_asks_kafka_4_for_is_understood_and_a_later_one_is_left_alone() {
+        let (theirs, expected) = (response(0..3, 1, 12), response([0, 1, 2, 3000].into_iter(), 3000, 12));
+        assert_eq!([13, 14].map(|version| with_controller(&theirs, version, &broker(3000))), [Some(expected), None]);
+    }
+
+    #[test]
+    fn only_the_beginning_is_needed_and_less_is_left_alone() {
+        let (whole, expected) = (response(0..3, 1, 12), response([0, 1, 2, 3000].into_iter(), 3000, 12));
+        let changed = (0..whole.len()).filter_map(|length| {
+            Some([with_controller(&whole.slice(..length), 12, &broker(3000))?, whole.slice(length..)].concat())
+        });
+        let changed: Vec<_> = changed.collect();
+        assert!(!changed.is_empty() && changed.iter().all(|it| *it == expected));
+    }
+}
