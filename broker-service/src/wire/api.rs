@@ -1,6 +1,6 @@
 //! The requests that are served, with their versions, as one table.
 
-use bytes::{Buf as _, Bytes};
+use bytes::Bytes;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable as _, HeaderVersion, Request as _};
@@ -239,21 +239,20 @@ impl Request {
 /// From this version of the header on, a request is flexible.
 const FLEXIBLE_HEADER: i16 = 2;
 
+/// Bytes after the end of the request are ignored, as by Kafka. librdkafka sends one, for example in
+/// AlterUserScramCredentials.
 fn body<R: Decodable + HeaderVersion>(mut bytes: Bytes, version: i16) -> Result<R, String> {
     let unread = |error, has_too_many_fields| match has_too_many_fields {
         true => format!("it has more than {FIELDS_MAX} fields"),
         false => format!("{error:#}").trim().to_owned(),
     };
-    let (request, rest) = if R::header_version(version) >= FLEXIBLE_HEADER {
+    if R::header_version(version) >= FLEXIBLE_HEADER {
         let mut guarded = Guarded::new(bytes);
-        let request = R::decode(&mut guarded, version);
-        (request.map_err(|error| unread(error, guarded.has_too_many_fields()))?, guarded.remaining())
-    } else {
-        let mut clamped = Clamped::new(bytes.clone());
-        R::decode(&mut clamped, version).map_err(|error| unread(error, clamped.has_too_many_fields()))?;
-        (R::decode(&mut bytes, version).map_err(|error| unread(error, false))?, bytes.remaining())
-    };
-    if rest == 0 { Ok(request) } else { Err(format!("{rest} bytes too many")) }
+        return R::decode(&mut guarded, version).map_err(|error| unread(error, guarded.has_too_many_fields()));
+    }
+    let mut clamped = Clamped::new(bytes.clone());
+    R::decode(&mut clamped, version).map_err(|error| unread(error, clamped.has_too_many_fields()))?;
+    R::decode(&mut bytes, version).map_err(|error| unread(error, false))
 }
 
 #[cfg(test)]

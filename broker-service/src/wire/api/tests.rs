@@ -57,7 +57,7 @@ fn every_refusal_can_be_sent_in_the_version_of_its_request() {
 }
 
 #[test]
-fn a_request_that_is_cut_or_goes_on_is_none_wherever_it_is_cut() {
+fn a_request_that_is_cut_is_none_wherever_it_is_cut_and_bytes_after_its_end_are_ignored() {
     for (api, version, body) in served("RequestData") {
         if !(api.min..=api.max).contains(&version) {
             continue;
@@ -67,7 +67,7 @@ fn a_request_that_is_cut_or_goes_on_is_none_wherever_it_is_cut() {
             Request::read(frame.slice(..cut)).unwrap_err();
         }
         let longer = [&frame[..], &[0]].concat();
-        Request::read(longer.into()).unwrap_err();
+        assert_eq!(Request::read(longer.into()).unwrap().1.name(), api.name);
     }
 }
 
