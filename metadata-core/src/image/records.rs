@@ -1,11 +1,14 @@
 //! An image as records: the content of a snapshot.
 
-use super::{BrokerRegistration, MetadataImage, PartitionRegistration};
-use crate::id::{BrokerEpoch, NodeId};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{BrokerRegistration, ConfigResource, MetadataImage, PartitionRegistration};
+use crate::id::{BrokerEpoch, NodeId, TopicId};
 use crate::metadata_version::MetadataVersion;
 use crate::record::{
     ClientQuotaRecord, ConfigRecord, FeatureLevelRecord, MetadataRecord, ProducerIdsRecord, QuotaEntityData,
-    TopicRecord, VersionedRecord, ZkMigrationState, ZkMigrationStateRecord, record_version,
+    RemoveTopicRecord, TopicRecord, VersionedRecord, ZkMigrationState, ZkMigrationStateRecord, record_version,
 };
 
 /// Metadata in an image that can't be written at a metadata version.
@@ -173,6 +176,26 @@ impl MetadataImage {
             });
             std::iter::once(MetadataRecord::from(topic)).chain(partitions)
         })
+    }
+
+    /// The records that delete a topic: its removal, and then one for each of its configs.
+    ///
+    /// The first implies the others. But if a broker of Kafka 3.8 or later reads a config and the removal of its topic at
+    /// once, as it does when it starts, it keeps the config, and applies it to the next topic of that name
+    /// (`ConfigurationsDelta.replay`).
+    pub fn topic_removal(&self, topic_id: TopicId) -> Vec<MetadataRecord> {
+        let removals = self.topics.name(topic_id).into_iter().flat_map(|topic| {
+            let resource = ConfigResource::topic(Arc::clone(topic));
+            self.config(&resource).into_iter().flat_map(BTreeMap::keys).map(move |name| ConfigRecord {
+                resource_type: resource.resource_type.code(),
+                resource_name: topic.to_string(),
+                name: name.clone(),
+                value: None,
+                ..ConfigRecord::default()
+            })
+        });
+        let removal = RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() };
+        [removal.into()].into_iter().chain(removals.map(MetadataRecord::from)).collect()
     }
 
     fn config_records(&self) -> impl Iterator<Item = MetadataRecord> + Send + '_ {

@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use metadata_core::id::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId};
 use metadata_core::image::{MetadataImage, PartitionRegistration};
-use metadata_core::record::{MetadataRecord, PartitionRecord, RemoveTopicRecord, VersionedRecord};
+use metadata_core::record::{MetadataRecord, PartitionRecord, VersionedRecord};
 
 use super::held_back::Znodes;
 use crate::import::{ImportContext, ImportError, Importer, TopicZnodes};
@@ -80,7 +80,7 @@ pub(super) fn compare_topic(
             newer.disputed.push(format!("every partition of {name} (both sides have created a topic of that name)"));
         }
         if is_new && (own_id.is_none() || !is_restored) {
-            let removal = own_id.map(|topic_id| RemoveTopicRecord { topic_id, ..Default::default() });
+            let removal = own_id.into_iter().flat_map(|topic_id| image.topic_removal(topic_id));
             records.splice(..0, removal.map(|removal| VersionedRecord::new(removal, 0)));
             newer.records = records;
         }
