@@ -35,6 +35,7 @@ pub(crate) fn fragments() -> Vec<Fragment> {
         fragment("docs/claim.md", "give-back-table", |root| table_of(root, "fencing/src/give_back.rs")),
         fragment("docs/claim.md", "claim-table", |root| table_of(root, "fencing/src/claim.rs")),
         fragment("docs/configurations.md", "configurations", |_| configurations()),
+        fragment("docs/what-changes.md", "differences", |_| Ok(crate::twin::differences_as_markdown())),
         fragment("docs/monitoring.md", "metrics", |_| Ok(metrics())),
         fragment("docs/settings.md", "decisive-settings", |_| Ok(decisive_settings())),
         fragment("docs/settings.md", "topic-defaults", |_| Ok(settings_with(Role::TopicDefault))),

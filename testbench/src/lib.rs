@@ -6,6 +6,7 @@
 //! - [`seed`] generates a cluster and writes it to a ZooKeeper;
 //! - [`kafka`] runs Apache Kafka itself: real releases, their servers and tools;
 //! - [`interop`] has Kafka check what we write, and reads what Kafka wrote;
+//! - `harness` is a small real cluster with an operator; `twin` migrates one, and compares it with one that stays;
 //! - `fate` makes a controller kill itself at a chosen step;
 //! - `bench` measures the log and the failover;
 //! - `fleet` takes a hundred stand-in brokers from ZooKeeper mode to KRaft mode;
@@ -34,6 +35,8 @@ mod fragment;
 #[cfg(feature = "trials")]
 pub mod governed;
 #[cfg(feature = "trials")]
+mod harness;
+#[cfg(feature = "trials")]
 pub mod interop;
 #[cfg(feature = "trials")]
 pub mod kafka;
@@ -48,6 +51,8 @@ mod sim;
 pub mod stand_in;
 #[cfg(feature = "trials")]
 mod trial;
+#[cfg(feature = "trials")]
+mod twin;
 mod verb;
 #[cfg(feature = "trials")]
 pub mod zk_history;

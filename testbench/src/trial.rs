@@ -8,7 +8,7 @@ use zk2kraft::cli::{Shell, VerbResult};
 use zk2kraft::program::on_tokio;
 
 use crate::fate::{Fate, Fated};
-use crate::verb::{bench, bless, change, chaos, fetch, fleet, interop, kraft_controller, sim, zookeeper};
+use crate::verb::{bench, bless, change, chaos, fetch, fleet, interop, kraft_controller, sim, twin, zookeeper};
 
 #[derive(Subcommand)]
 pub(crate) enum Trial {
@@ -18,6 +18,8 @@ pub(crate) enum Trial {
     Sim(sim::Args),
     /// Have Apache Kafka check what we write, and read what it wrote
     Interop(interop::Args),
+    /// Migrate a real cluster while its twin stays on ZooKeeper, do the same to both, and compare what clients see
+    Twin(twin::Args),
     /// Compare the log with the bare disk, and a failover in a large cluster with one in a small cluster
     Bench(bench::Args),
     /// Take a large cluster of stand-in brokers all the way to KRaft mode, and measure it
@@ -40,6 +42,7 @@ impl Trial {
             Self::Chaos(args) => on_tokio(chaos::run(args, shell)),
             Self::Sim(args) => sim::run(&args, shell),
             Self::Interop(args) => on_tokio(interop::run(args, shell)),
+            Self::Twin(args) => on_tokio(twin::run(args, shell)),
             Self::Bench(args) => on_tokio(bench::run(args, shell)),
             Self::Fleet(args) => on_tokio(fleet::run(args, shell)),
             Self::Change(args) => on_tokio(change::run(*args, shell)),

@@ -100,7 +100,7 @@ pub(crate) fn port() -> Result<u16, Failure> {
 }
 
 /// Turns a reason into a failure.
-pub(super) fn failed(what: &str) -> impl Fn(String) -> Failure + '_ {
+pub(crate) fn failed(what: &str) -> impl Fn(String) -> Failure + '_ {
     move |reason| Failure::failed(what).why(reason)
 }
 
@@ -109,7 +109,7 @@ pub(super) fn failed(what: &str) -> impl Fn(String) -> Failure + '_ {
 const VOTERS_KNOWN_WITHIN: Duration = Duration::from_secs(60);
 
 /// Raises metadata.version to the newest of a release. Returns the new version.
-pub(super) async fn raise_metadata_version(kafka: &Kafka, bootstrap: &str) -> Result<String, Failure> {
+pub(crate) async fn raise_metadata_version(kafka: &Kafka, bootstrap: &str) -> Result<String, Failure> {
     let failed = |reason: String| Failure::failed("metadata.version is not raised").why(reason);
     let newest = kafka.release().version();
     let line = newest.rsplit_once('.').map_or(newest, |(line, _)| line);

@@ -13,6 +13,7 @@
 pub(crate) mod acl;
 pub mod agree;
 mod classes;
+pub(crate) mod compiler;
 mod dump;
 mod install;
 pub(crate) mod log_dir;

@@ -21,4 +21,6 @@ pub(crate) mod seed;
 #[cfg(feature = "trials")]
 pub(crate) mod sim;
 #[cfg(feature = "trials")]
+pub(crate) mod twin;
+#[cfg(feature = "trials")]
 pub(crate) mod zookeeper;

@@ -66,6 +66,8 @@ pub(crate) enum Stage {
     Fleet,
     /// `cargo xtask interop`: Apache Kafka migrates the same content, reads our log, and starts from it
     Interop,
+    /// `cargo xtask twin`: clients see the same in a migrated cluster as in one that stays on ZooKeeper
+    Twin,
     /// `cargo xtask sim`: new histories, and those that once failed, break no rule
     Sim,
     /// The source tree is unchanged
@@ -88,6 +90,7 @@ impl Stage {
             Self::Chaos => "chaos",
             Self::Fleet => "fleet",
             Self::Interop => "interop",
+            Self::Twin => "twin",
             Self::Sim => "sim",
             Self::Tree => "tree",
         }
@@ -97,14 +100,17 @@ impl Stage {
     pub(super) fn lane(self) -> Lane {
         match self {
             Self::Clippy | Self::Features | Self::Docs => Lane::Compiler,
-            Self::Interop => Lane::Servers,
+            Self::Interop | Self::Twin => Lane::Servers,
             Self::Tree => Lane::End,
             _ => Lane::Ours,
         }
     }
 
     fn runs_the_test_bench(self) -> bool {
-        matches!(self, Self::Generated | Self::Demo | Self::Chaos | Self::Fleet | Self::Interop | Self::Sim)
+        matches!(
+            self,
+            Self::Generated | Self::Demo | Self::Chaos | Self::Fleet | Self::Interop | Self::Twin | Self::Sim
+        )
     }
 
     /// What it checks, as shown in the help.
@@ -165,6 +171,7 @@ pub(super) async fn run_stage(stage: Stage, extent: Extent, start: &Start) -> En
         Stage::Chaos => trial::CHAOS.run(extent, start).await,
         Stage::Fleet => trial::FLEET.run(extent, start).await,
         Stage::Interop => trial::INTEROP.run(extent, start).await,
+        Stage::Twin => trial::TWIN.run(extent, start).await,
         Stage::Sim => trial::SIM.run(extent, start).await,
         Stage::Tree => tree(&start.tree).await,
     }

@@ -80,6 +80,13 @@ pub(super) const INTEROP: Trial = Trial {
     judge: judge_parts,
 };
 
+/// As for the simulator, only the long run has new histories.
+pub(super) const TWIN: Trial = Trial {
+    short: &[&["twin", "--quick", "--seed", "5", "--shrink", "0"]],
+    long: &[&["twin", "--histories", "50"]],
+    judge: judge_twin,
+};
+
 impl Trial {
     /// Runs the command lines one after the other, until one fails.
     pub(super) async fn run(&self, extent: Extent, start: &Start) -> End {
@@ -138,6 +145,17 @@ fn judge_fleet(typed: &str, output: &Output) -> End {
             "{} brokers, {} partitions, {restarted} restarts",
             fleet["brokers"], fleet["partitions"]
         )),
+        _ => failed(typed, output),
+    }
+}
+
+/// The exit code alone is not enough: answers must have been compared.
+fn judge_twin(typed: &str, output: &Output) -> End {
+    let object = last_object(output).filter(|_| output.success).unwrap_or_default();
+    match object["counts"]["compared"]["answers"].as_u64() {
+        Some(answers @ 1..) => {
+            End::Passed(format!("{answers} answers compared, from seed {} on", object["first_seed"]))
+        }
         _ => failed(typed, output),
     }
 }

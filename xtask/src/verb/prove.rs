@@ -4,7 +4,7 @@ use crate::ci::{self, Extent, Stage};
 use crate::outcome::Outcome;
 
 /// The stages that have a long run, in order.
-const LONG: [Stage; 5] = [Stage::Demo, Stage::Chaos, Stage::Fleet, Stage::Interop, Stage::Sim];
+const LONG: [Stage; 6] = [Stage::Demo, Stage::Chaos, Stage::Fleet, Stage::Interop, Stage::Twin, Stage::Sim];
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -31,6 +31,6 @@ mod tests {
     fn only_what_has_a_long_run_is_taken() {
         assert_eq!(with_a_long_run("sim"), Ok(Stage::Sim));
         let refused = with_a_long_run("clippy").unwrap_err();
-        assert_eq!(refused, "there is a long run of demo, chaos, fleet, interop, sim");
+        assert_eq!(refused, "there is a long run of demo, chaos, fleet, interop, twin, sim");
     }
 }

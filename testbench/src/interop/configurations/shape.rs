@@ -16,6 +16,8 @@
 
 use std::path::Path;
 
+use crate::kafka::Properties;
+
 /// A dynamic config.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Dynamic {
@@ -74,6 +76,11 @@ impl Shape {
             }
         }
         if shape.source.is_empty() { Err(format!("{name} has no source")) } else { Ok(shape) }
+    }
+
+    /// The lines of its file, with their placeholders; `None` if that is not a valid file, or one that can't be migrated.
+    pub(crate) fn settings(&self) -> Option<Properties> {
+        Properties::parse(&self.text).ok().filter(|_| self.refused.is_none())
     }
 
     /// Whether a listener uses TLS.

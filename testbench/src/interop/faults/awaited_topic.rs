@@ -15,7 +15,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, DescribeConfigsRequest, Meta
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::sleep;
 
-use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, topic_name};
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, topic_name};
 use crate::interop::lab::failed;
 use crate::kafka::acl::TOPIC;
 

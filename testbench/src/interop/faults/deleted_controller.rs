@@ -7,7 +7,7 @@
 use controller::failure::Failure;
 use store_zk::client::ZkOp;
 
-use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
 
 const STATE: &str = "/brokers/topics/orders/partitions/0/state";
 

@@ -7,7 +7,7 @@ use controller::failure::Failure;
 use serde_json::{Value, json};
 use store_zk::client::ZkOp;
 
-use super::harness::{Cluster, Roll, Run, Setup, until};
+use crate::harness::{Cluster, Roll, Run, Setup, until};
 
 const ZNODE: &str = "/brokers/topics/single";
 

@@ -5,7 +5,7 @@
 
 use controller::failure::Failure;
 
-use super::harness::{Cluster, Run, Setup, until};
+use crate::harness::{Cluster, Run, Setup, until};
 
 const PROTOCOL: &str = "inter.broker.protocol.version";
 

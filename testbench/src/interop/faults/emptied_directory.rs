@@ -10,7 +10,7 @@ use std::time::Duration;
 use controller::failure::Failure;
 use tokio::time::sleep;
 
-use super::harness::{Cluster, Roll, Run, Setup};
+use crate::harness::{Cluster, Roll, Run, Setup};
 use crate::kafka::Properties;
 
 /// Far less than the time between two rounds in which controllers ask for all end offsets.

@@ -8,7 +8,7 @@ use std::fs;
 
 use controller::failure::Failure;
 
-use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually};
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually};
 
 /// What a broker logs once it has given up a log directory (`LogManager.handleLogDirFailure`).
 const GIVEN_UP: &str = "Stopping serving logs in dir";

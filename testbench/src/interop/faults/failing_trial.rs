@@ -10,7 +10,7 @@ use std::time::Duration;
 use controller::failure::Failure;
 use tokio::time::sleep;
 
-use super::harness::{Cluster, FIRST_CONTROLLER, Firewall, Run, Setup};
+use crate::harness::{Cluster, FIRST_CONTROLLER, Firewall, Run, Setup};
 
 const REPLICAS: [&[i32]; 3] = [&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]];
 const MIN_INSYNC_REPLICAS: usize = 2;

@@ -4,7 +4,7 @@
 use controller::failure::Failure;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
 
-use super::harness::{Cluster, Run, Setup};
+use crate::harness::{Cluster, Run, Setup};
 
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 

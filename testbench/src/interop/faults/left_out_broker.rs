@@ -5,7 +5,7 @@
 
 use controller::failure::Failure;
 
-use super::harness::{Cluster, Firewall, REACTION_MAX, Run, Setup};
+use crate::harness::{Cluster, Firewall, REACTION_MAX, Run, Setup};
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::prepare(run, Setup::brokers(3).setting("min.insync.replicas", "2")).await?;

@@ -1,7 +1,7 @@
 //! Faults that happen to real brokers, to ZooKeeper and to the operator while our controllers govern a cluster.
 //!
 //! Each scenario is a module with one function, which provokes a fault in a small cluster of its own, checks the effects,
-//! follows the program's advice, and ends with a cluster that works. [`harness`] has what they share. To add one, write
+//! follows the program's advice, and ends with a cluster that works. [`crate::harness`] has what they share. To add one, write
 //! its module and give it a row in [`SCENARIOS`] and in docs/testbench.md.
 
 mod awaited_topic;
@@ -11,13 +11,13 @@ mod early_dry_run;
 mod emptied_directory;
 mod failed_disk;
 mod failing_trial;
-mod harness;
 mod hidden_settings;
 mod left_out_broker;
 mod moved_settings;
 mod no_spare_replica;
 mod old_tools;
 mod permanent_trial;
+mod recreated_topic;
 mod removed_flag;
 mod report;
 mod restored_zookeeper;
@@ -34,9 +34,9 @@ use std::path::PathBuf;
 use controller::failure::Failure;
 use futures::future::LocalBoxFuture;
 
-use self::harness::Run;
 use self::report::ScenarioReport;
 use super::{Findings, Lab};
+use crate::harness::Run;
 use crate::own;
 
 /// The options of `interop faults`.
@@ -82,6 +82,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "early-dry-run", labels: &["C12"], run: |run| Box::pin(early_dry_run::run(run)) },
     Scenario { name: "permanent-trial", labels: &["C12"], run: |run| Box::pin(permanent_trial::run(run)) },
     Scenario { name: "awaited-topic", labels: &["C13"], run: |run| Box::pin(awaited_topic::run(run)) },
+    Scenario { name: "recreated-topic", labels: &[], run: |run| Box::pin(recreated_topic::run(run)) },
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
 ];
 
@@ -129,7 +130,7 @@ pub(super) async fn run(lab: &Lab, options: &FaultsOptions, quick: bool) -> Resu
         let ended = (scenario.run)(&run).await;
         let mut report = ScenarioReport::new(scenario, run.checks(), ended.err(), run.seconds());
         if !report.holds() {
-            match run.keep_folder(scenario.name) {
+            match run.keep_folder(&format!("faults-{}", scenario.name)) {
                 Ok(folder) => report.logs = Some(folder),
                 Err(error) => lab.note(format_args!("the logs of {} can't be kept: {error}", scenario.name)),
             }

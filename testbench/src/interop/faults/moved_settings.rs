@@ -7,9 +7,8 @@ use controller::failure::Failure;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 
-use super::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, accepted, eventually, topic_name, until};
-use crate::interop::lab::{failed, raise_metadata_version};
-use crate::kafka::{KafkaServer, Properties, Release, ServerSpec};
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, accepted, eventually, topic_name, until};
+use crate::interop::lab::failed;
 
 const SETTINGS: [(&str, &str); 4] = [
     ("default.replication.factor", "2"),
@@ -63,7 +62,10 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         return cluster.check_works().await;
     }
 
-    let _controller = hand_over_and_upgrade(run, &cluster).await?;
+    run.step("hand-over to Kafka 4, and the upgrade of metadata.version");
+    let _controller = cluster.hand_over().await?;
+    cluster.raise_metadata_version().await?;
+    cluster.wait_until_in_sync().await?;
     ask_questions(run, &mut cluster, Stage::OnKafka4).await?;
     cluster.check_works().await
 }
@@ -71,19 +73,6 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 async fn restart_controllers(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
     cluster.start_controllers().await?;
     until("dual-write runs", async || cluster.dual_writes().await).await
-}
-
-/// Returns Kafka's controller.
-async fn hand_over_and_upgrade(run: &Run, cluster: &Cluster<'_>) -> Result<KafkaServer, Failure> {
-    run.step("hand-over to Kafka 4, and the upgrade of metadata.version");
-    cluster.operator.require(&["hand-over", "--to", "4.4"]).await?;
-    let kafka = run.lab.kafka(Release::V4).await?;
-    let file = cluster.controllers.folder.join(format!("controller-{FIRST_CONTROLLER}/kafka.properties"));
-    let spec = ServerSpec { file: Some(file), ..ServerSpec::new(&kafka, "controller", &run.folder, Properties::new()) };
-    let controller = KafkaServer::start(spec).await.map_err(failed("Kafka's controller does not start"))?;
-    raise_metadata_version(&kafka, &cluster.brokers[0].address).await?;
-    cluster.wait_until_in_sync().await?;
-    Ok(controller)
 }
 
 #[derive(Clone, Copy)]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use controller::failure::Failure;
 use tokio::time::sleep;
 
-use super::harness::{Cluster, Run, Setup};
+use crate::harness::{Cluster, Run, Setup};
 
 /// The pause between two writes to each partition.
 const WRITE_EVERY: Duration = Duration::from_millis(20);

@@ -7,7 +7,7 @@ use controller::failure::Failure;
 use serde_json::{Value, json};
 use store_zk::client::{ZkAcl, ZkOp};
 
-use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually};
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually};
 
 const DELETION: &str = "/admin/delete_topics/doomed";
 const REASSIGNMENT: &str = "/admin/reassign_partitions";

@@ -5,7 +5,7 @@
 
 use controller::failure::Failure;
 
-use super::harness::{Cluster, FIRST_CONTROLLER, Run, Setup, until};
+use crate::harness::{Cluster, FIRST_CONTROLLER, Run, Setup, until};
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(1)).await?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 
-use super::harness::{Cluster, Run, Setup, eventually};
+use crate::harness::{Cluster, Run, Setup, eventually};
 
 /// The controllers announce a finalization a minute before.
 const DECIDED_WITHIN: Duration = Duration::from_secs(100);

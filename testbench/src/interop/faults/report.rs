@@ -7,7 +7,7 @@ use serde::Serialize;
 use zk2kraft::cli::columns;
 
 use super::Scenario;
-use super::harness::Check;
+use crate::harness::Check;
 use crate::interop::Findings;
 
 /// The result of a scenario.

@@ -15,8 +15,8 @@ use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAcl
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::sleep;
 
-use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
 use crate::files::copy_folder;
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
 use crate::interop::lab::failed;
 use crate::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
 

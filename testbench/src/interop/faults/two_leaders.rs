@@ -6,8 +6,8 @@
 
 use controller::failure::Failure;
 
-use super::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
 use crate::files::copy_folder;
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
 use crate::interop::lab::failed;
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use controller::failure::Failure;
 use kafka_protocol::messages::{AllocateProducerIdsRequest, InitProducerIdRequest};
 
-use super::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, accepted, eventually, until};
+use crate::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, accepted, eventually, until};
 use crate::kafka::KafkaConnection;
 
 /// A broker has at most two blocks of 1,000 ids (`RPCProducerIdManager`), so it must ask for another to hand out these.

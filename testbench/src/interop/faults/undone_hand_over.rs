@@ -12,7 +12,7 @@ use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use tokio::time::sleep;
 
-use super::harness::{Cluster, Run, Setup, until};
+use crate::harness::{Cluster, Run, Setup, until};
 
 const ROUNDS: u32 = 3;
 

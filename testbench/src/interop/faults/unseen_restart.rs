@@ -7,7 +7,7 @@ use std::fs::OpenOptions;
 
 use controller::failure::Failure;
 
-use super::harness::{Cluster, Run, Setup, until};
+use crate::harness::{Cluster, Run, Setup, until};
 
 /// The broker that loses power.
 const LEADER: usize = 1;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 
-use super::harness::{Cluster, Roll, Run, SHORT_SESSION_MS, Setup, eventually, until};
+use crate::harness::{Cluster, Roll, Run, SHORT_SESSION_MS, Setup, eventually, until};
 
 /// How long the brokers stay away: longer than `roll` needs to take a broker for down.
 const AWAY_FOR: Duration = Duration::from_secs(15);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 
-use super::harness::{Cluster, FIRST_CONTROLLER, Run, SHORT_SESSION_MS, Setup, eventually, until};
+use crate::harness::{Cluster, FIRST_CONTROLLER, Run, SHORT_SESSION_MS, Setup, eventually, until};
 
 const PROTOCOL: &str = "inter.broker.protocol.version";
 

@@ -4,7 +4,7 @@
 
 use controller::failure::Failure;
 
-use super::harness::{Cluster, Run, Setup, until};
+use crate::harness::{Cluster, Run, Setup, until};
 
 /// The controllers wait for `go`, so their log has no topics.
 pub(super) async fn run_before_go(run: &Run) -> Result<(), Failure> {

@@ -14,6 +14,7 @@ use super::Judged;
 use super::results::ClassResult;
 use crate::interop::controllers_login::ControllersLogin;
 use crate::interop::lab::failed;
+use crate::kafka::compiler::{compile, compiler_artifact};
 use crate::kafka::{Properties, Release, tail};
 use crate::own;
 
@@ -150,38 +151,12 @@ impl Judge {
         jars.retain(|jar| !jar.to_string_lossy().contains("bcprov-jdk15on"));
         let agent = jars.iter().find(|jar| jar.to_string_lossy().contains("byte-buddy-agent"));
         let agent = agent.ok_or("the agent that changes classes is not among the jars")?.clone();
-        let (sources, classes) = (folder.join("java"), folder.join("classes"));
-        let written = |error: std::io::Error| format!("{}: {error}", folder.display());
-        let extensions = classes.join(EXTENSIONS.0);
-        for made in [Some(sources.as_path()), extensions.parent()].into_iter().flatten() {
-            fs::create_dir_all(made).map_err(written)?;
-        }
-        fs::write(&extensions, EXTENSIONS.1).map_err(written)?;
-        fs::write(classes.join(LOGGING.0), LOGGING.1).map_err(written)?;
-        for (name, text) in SOURCES {
-            fs::write(sources.join(name), text).map_err(written)?;
-        }
         let jars = class_path(&jars);
-        let compiled = std::process::Command::new(&java)
-            .args([
-                "-cp",
-                &jars,
-                "org.eclipse.jdt.internal.compiler.batch.Main",
-                "-17",
-                "-nowarn",
-                "-proc:none",
-                "-cp",
-                &jars,
-                "-d",
-            ])
-            .args([&classes, &sources])
-            .output()
-            .map_err(written)?;
-        if !compiled.status.success() {
-            return Err(format!(
-                "the classes on top of them: {}",
-                tail(&String::from_utf8_lossy(&compiled.stderr), TAIL_LINES)
-            ));
+        let classes = compile(&java, &jars, &SOURCES, &folder)?;
+        for (name, text) in [EXTENSIONS, LOGGING] {
+            let file = classes.join(name);
+            let written = file.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&file, text));
+            written.map_err(|error| format!("{}: {error}", file.display()))?;
         }
         Ok(Self { java, class_path: format!("{}:{jars}", classes.display()), agent, folder })
     }
@@ -283,8 +258,7 @@ fn artifacts() -> Vec<Artifact> {
         directory("apacheds-ldif-partition"),
         directory("apacheds-mavibot-partition"),
         directory("apacheds-jdbm-partition"),
-        // A compiler that needs no JDK.
-        Artifact::new("org.eclipse.jdt", "ecj", "3.36.0"),
+        compiler_artifact(),
     ]
 }
 

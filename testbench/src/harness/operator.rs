@@ -48,7 +48,11 @@ impl<'a> Operator<'a> {
 
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.run.program);
-        command.args(arguments).arg("--data-dir").arg(&self.data_dir).stdin(Stdio::null()).kill_on_drop(true);
+        command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
+        // It runs before there are controllers.
+        if arguments.first() != Some(&"preflight") {
+            command.arg("--data-dir").arg(&self.data_dir);
+        }
         command
     }
 

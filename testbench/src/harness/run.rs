@@ -35,6 +35,8 @@ pub(crate) struct Run {
     pub(super) program: PathBuf,
     /// Whether this is the sample for CI, in which brokers stay with Kafka 3.9.
     pub(crate) quick: bool,
+    /// Whether steps are only written into the transcript.
+    is_quiet: bool,
     began: Instant,
     checks: RefCell<Vec<Check>>,
 }
@@ -46,12 +48,27 @@ impl Run {
     /// The folder can't be created.
     pub(crate) fn new(lab: Lab, name: &str, program: &Path, quick: bool) -> Result<Self, Failure> {
         let folder = lab.folder(name)?;
-        Ok(Self { lab, folder, program: program.to_owned(), quick, began: Instant::now(), checks: RefCell::default() })
+        Ok(Self {
+            lab,
+            folder,
+            program: program.to_owned(),
+            quick,
+            is_quiet: false,
+            began: Instant::now(),
+            checks: RefCell::default(),
+        })
+    }
+
+    /// Keeps its steps off stderr, because other runs go on beside it.
+    pub(crate) fn quiet(self) -> Self {
+        Self { is_quiet: true, ..self }
     }
 
     /// Announces a step, on stderr and in the transcript.
     pub(crate) fn step(&self, what: impl Display) {
-        self.lab.note(format_args!("{:4.0} s  {what}", self.seconds()));
+        if !self.is_quiet {
+            self.lab.note(format_args!("{:4.0} s  {what}", self.seconds()));
+        }
         self.transcribe(what);
     }
 
@@ -85,7 +102,7 @@ impl Run {
     /// # Errors
     /// It can't be moved.
     pub(crate) fn keep_folder(&self, name: &str) -> std::io::Result<PathBuf> {
-        let kept = tempfile::TempDir::with_prefix(format!("faults-{name}-"))?.keep();
+        let kept = tempfile::TempDir::with_prefix(format!("{name}-"))?.keep();
         std::fs::rename(&self.folder, &kept).map(|()| kept)
     }
 }

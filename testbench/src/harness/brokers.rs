@@ -18,7 +18,7 @@ pub(crate) const SHORT_SESSION_MS: &str = "12000";
 /// A real broker, running or not.
 pub(crate) struct Broker {
     pub(crate) id: i32,
-    /// Its only listener, `127.0.0.1:PORT`.
+    /// Its listener for other brokers, `127.0.0.1:PORT`.
     pub(crate) address: String,
     pub(crate) log_dirs: Vec<PathBuf>,
     /// Its way to ZooKeeper.
@@ -99,8 +99,13 @@ impl Broker {
 
     /// Starts it with [`Self::kraft_mode_file`], and waits until it runs.
     pub(crate) async fn start_in_kraft_mode(&mut self) -> Result<(), Failure> {
-        self.launch_release(&self.kraft_mode_release.clone(), Some(self.kraft_mode_file()))?;
+        self.launch_in_kraft_mode()?;
         self.wait_until_started().await
+    }
+
+    /// The same without waiting for it.
+    pub(crate) fn launch_in_kraft_mode(&mut self) -> Result<(), Failure> {
+        self.launch_release(&self.kraft_mode_release.clone(), Some(self.kraft_mode_file()))
     }
 
     /// Deletes the metadata log that it has kept in KRaft mode. It fails without one, because the scenario needs it.
@@ -121,7 +126,8 @@ impl Broker {
         Ok(())
     }
 
-    pub(super) async fn wait_until_started(&mut self) -> Result<(), Failure> {
+    /// Waits until its log says that it has started.
+    pub(crate) async fn wait_until_started(&mut self) -> Result<(), Failure> {
         self.server()?.started().await.map_err(failed("a broker does not start"))
     }
 
@@ -143,14 +149,14 @@ impl Broker {
         stopped.map_err(failed("a broker does not stop"))
     }
 
-    /// Kills it. Its znode is deleted at once, as ZooKeeper would when the session expires: that saves the wait, and
+    /// Kills it. Its znodes are deleted at once, as ZooKeeper would when the session expires: that saves the wait, and
     /// sessions can be long enough for a busy machine.
     pub(crate) async fn kill(&mut self, zookeeper: &ZooKeeper) -> Result<(), Failure> {
         self.server = None;
-        match zookeeper.get(&self.znode()).await? {
-            Some(_) => zookeeper.write(vec![ZkOp::delete(self.znode(), None)]).await,
-            None => Ok(()),
-        }
+        let own = zookeeper.get(&self.znode()).await?.map(|_| self.znode());
+        let role = (zookeeper.controller().await == Some(self.id)).then(|| "/controller".to_owned());
+        let deletions: Vec<_> = own.into_iter().chain(role).map(|path| ZkOp::delete(path, None)).collect();
+        if deletions.is_empty() { Ok(()) } else { zookeeper.write(deletions).await }
     }
 
     /// Sends it a signal by name, for example `STOP`.

@@ -10,12 +10,13 @@ use tokio::time::timeout;
 
 use super::brokers::Broker;
 use super::client::{Client, topic_name};
-use super::controllers::Controllers;
+use super::controllers::{Controllers, FIRST_CONTROLLER};
 use super::operator::{CommandOutput, Operator};
 use super::run::Run;
 use super::wait::{REACTION_MAX, STEP_MAX, eventually, until};
 use super::zookeeper::ZooKeeper;
-use crate::kafka::Properties;
+use crate::interop::lab::{failed, raise_metadata_version};
+use crate::kafka::{KafkaServer, Properties, Release, ServerSpec};
 
 /// How long a new leader may take until consumers get all of its messages: its followers must fetch once.
 const READABLE_WITHIN: Duration = Duration::from_secs(15);
@@ -69,7 +70,7 @@ impl Setup {
 
 /// A cluster. Dropping it kills all its processes.
 pub(crate) struct Cluster<'a> {
-    pub(super) run: &'a Run,
+    pub(crate) run: &'a Run,
     /// The brokers; the index is the id.
     pub(crate) brokers: Vec<Broker>,
     pub(crate) controllers: Controllers,
@@ -147,6 +148,22 @@ impl<'a> Cluster<'a> {
         self.run.step("go");
         self.operator.require(&["go"]).await?;
         self.wait_until_in_sync().await
+    }
+
+    /// Hands the finalized cluster over to Kafka 4, and returns Kafka's controller.
+    pub(crate) async fn hand_over(&self) -> Result<KafkaServer, Failure> {
+        self.operator.require(&["hand-over", "--to", "4.4"]).await?;
+        let kafka = self.run.lab.kafka(Release::V4).await?;
+        let file = self.controllers.folder.join(format!("controller-{FIRST_CONTROLLER}/kafka.properties"));
+        let spec = ServerSpec::new(&kafka, "controller", &self.run.folder, Properties::new());
+        KafkaServer::start(ServerSpec { file: Some(file), ..spec })
+            .await
+            .map_err(failed("Kafka's controller does not start"))
+    }
+
+    /// Raises `metadata.version` to Kafka 4's.
+    pub(crate) async fn raise_metadata_version(&self) -> Result<(), Failure> {
+        raise_metadata_version(&self.run.lab.kafka(Release::V4).await?, &self.brokers[0].address).await.map(drop)
     }
 
     /// Asks `next` whether this broker may be restarted, and has it write the broker's file for KRaft mode.

@@ -1,0 +1,133 @@
+//! What two clusters have answered to one request, and what follows from that.
+//!
+//! A fault hits coordinators and the controller by chance, so during one a client of either cluster may have to repeat a
+//! request. Without a fault even that is a difference.
+
+use super::difference::Difference;
+use super::request::Request;
+
+const REFERENCE: usize = 0;
+const MIGRATED: usize = 1;
+
+/// How often a request is repeated in a cluster that has given a transient error when the other has not.
+const REPETITIONS_MAX: usize = 8;
+
+pub(super) const TIMED_OUT: &str = "REQUEST_TIMED_OUT";
+
+/// In each array the reference's answer comes first.
+#[derive(Debug)]
+pub(super) struct AnswerPair {
+    first: [String; 2],
+    last: [String; 2],
+    repetitions: usize,
+}
+
+/// Where a request has changed its subject.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    InBoth,
+    InNeither,
+    /// In only one cluster, or that is unknown.
+    Unequal,
+}
+
+/// Whether an application that gets this answer is expected to try again.
+fn is_transient(answer: &str) -> bool {
+    [TIMED_OUT, "NOT_CONTROLLER", "_DESTROY_BROKER", "NOT_COORDINATOR"].contains(&answer)
+        || answer.starts_with("COORDINATOR_")
+}
+
+impl AnswerPair {
+    pub(super) fn new(first: [String; 2]) -> Self {
+        Self { last: first.clone(), first, repetitions: 0 }
+    }
+
+    /// The cluster that is to get the request again. A controller goes on with a request that has timed out.
+    pub(super) fn side_to_repeat(&self, request: &Request) -> Option<usize> {
+        let is_unlucky = |side: &usize| is_transient(&self.last[*side]) && !is_transient(&self.last[1 - side]);
+        let may_repeat = |side: &usize| !(request.changes_partitions() && self.last[*side] == TIMED_OUT);
+        [REFERENCE, MIGRATED]
+            .into_iter()
+            .find(is_unlucky)
+            .filter(may_repeat)
+            .filter(|_| self.repetitions < REPETITIONS_MAX)
+    }
+
+    pub(super) fn note_repetition(&mut self, side: usize, answer: String) {
+        self.last[side] = answer;
+        self.repetitions += 1;
+    }
+
+    /// `OK`, or the name of the reference's error.
+    pub(super) fn reference_code(&self) -> &str {
+        self.last[REFERENCE].split(':').next().unwrap_or_default()
+    }
+
+    pub(super) fn had_transient_error(&self) -> bool {
+        self.first.iter().any(|answer| is_transient(answer))
+    }
+
+    /// `is_taken_over` is false while Kafka's own controller governs both clusters.
+    pub(super) fn differences(
+        &self,
+        asker: &str,
+        request: &Request,
+        has_fault: bool,
+        is_taken_over: bool,
+    ) -> Vec<Difference> {
+        let between = |about, answers: &[String; 2]| {
+            Difference::between(
+                asker,
+                &format!("{}: {about}", request.subject()),
+                answers.each_ref().map(String::as_str),
+            )
+        };
+        let is_bad_luck = match is_taken_over {
+            true => is_transient(&self.last[REFERENCE]) && !request.changes_partitions(),
+            false => self.had_transient_error(),
+        };
+        let first = between("first answer", &self.first).filter(|_| !has_fault && self.repetitions > 0);
+        first.into_iter().chain(between("answer", &self.last).filter(|_| !(has_fault && is_bad_luck))).collect()
+    }
+
+    pub(super) fn effect(&self, request: &Request) -> Effect {
+        match self.last.each_ref().map(|answer| answer.starts_with("OK")) {
+            [true, true] => Effect::InBoth,
+            [false, false] if !(request.changes_partitions() && self.last.iter().any(|it| it == TIMED_OUT)) => {
+                Effect::InNeither
+            }
+            _ => Effect::Unequal,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_fault_excuses_a_transient_error_and_never_one_that_lasts_with_our_controllers() {
+        let (creation, other) = (Request::creation("t", Vec::new()), Request::CreateToken {});
+        // The request, the first answers, the answer to every repetition, whether there is a fault; and what follows.
+        for (request, first, again, has_fault, questions, effect) in [
+            (&other, ["OK", "OK"], "", false, &[][..], Effect::InBoth),
+            (&other, ["INVALID_REQUEST", "OK"], "", true, &["answer"], Effect::Unequal),
+            (&other, ["OK", TIMED_OUT], "OK", true, &[], Effect::InBoth),
+            (&other, ["OK", TIMED_OUT], "OK", false, &["first answer"], Effect::InBoth),
+            (&other, ["OK", TIMED_OUT], TIMED_OUT, true, &["answer"], Effect::Unequal),
+            (&other, [TIMED_OUT, "OK"], TIMED_OUT, true, &[], Effect::Unequal),
+            (&other, [TIMED_OUT, TIMED_OUT], "", false, &[], Effect::InNeither),
+            (&creation, [TIMED_OUT, TIMED_OUT], "", true, &[], Effect::Unequal),
+            (&creation, [TIMED_OUT, "OK"], "", true, &["answer"], Effect::Unequal),
+            (&creation, ["OK", "NOT_CONTROLLER"], "OK", false, &["first answer"], Effect::InBoth),
+        ] {
+            let mut answers = AnswerPair::new(first.map(str::to_owned));
+            while let Some(side) = answers.side_to_repeat(request) {
+                answers.note_repetition(side, again.to_owned());
+            }
+            let differences = answers.differences("Java", request, has_fault, true);
+            assert_eq!(differences.iter().map(Difference::about).collect::<Vec<_>>(), questions, "{answers:?}");
+            assert_eq!(answers.effect(request), effect, "{answers:?}");
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Kafka's Java client and librdkafka. Each is one process for all histories, which answers calls in any order.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use controller::failure::{Failure, blocking};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use store_zk::testkit::{Artifact, class_path, find_java, maven_jars};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use super::request::{Client, PASSWORD, Request, User};
+use crate::interop::Lab;
+use crate::interop::lab::failed;
+use crate::kafka::compiler::{compile, compiler_artifact};
+use crate::kafka::{Release, tail};
+
+const JAVA_SOURCES: [(&str, &str); 4] = [
+    ("Main.java", include_str!("../../java/twin/Main.java")),
+    ("Session.java", include_str!("../../java/twin/Session.java")),
+    ("Requests.java", include_str!("../../java/twin/Requests.java")),
+    ("Survey.java", include_str!("../../java/twin/Survey.java")),
+];
+const PYTHON_SOURCE: &str = include_str!("../../python/twin.py");
+
+/// The package of librdkafka's makers that contains it.
+const PYTHON_PACKAGE: &str = "confluent-kafka==2.16.2";
+
+/// How long a client keeps retrying one request.
+const TIMEOUT_MS: u32 = 8_000;
+
+/// A call has several requests. One that takes longer than this is considered hung.
+const CALL_MAX: Duration = Duration::from_secs(180);
+
+/// Answers by question. A question begins with its subject, as in `topic orders: leader of partition 0`.
+pub(super) type Answers = BTreeMap<String, String>;
+
+/// What to ask about, beyond what is asked of every cluster.
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct Survey {
+    /// The topics whose replicas, leaders and ISRs must be the same in both clusters.
+    pub(super) assigned: BTreeSet<String>,
+    /// The topics whose messages must be.
+    pub(super) readable: BTreeSet<String>,
+    /// The brokers that run.
+    pub(super) brokers: Vec<i32>,
+}
+
+pub(super) struct Clients {
+    java: ClientProcess,
+    librdkafka: ClientProcess,
+}
+
+impl Clients {
+    /// Downloads what is missing, and starts both.
+    pub(super) async fn start(lab: &Lab) -> Result<Self, Failure> {
+        let (folder, shell) = (lab.folder("clients")?, lab.shell().clone());
+        let prepare = move || commands(&folder, &|line| shell.note(line)).map_err(failed("the twin has no clients"));
+        let [java, librdkafka] = blocking("can't prepare the clients", prepare).await?;
+        Ok(Self { java: ClientProcess::spawn(java)?, librdkafka: ClientProcess::spawn(librdkafka)? })
+    }
+
+    /// Returns `OK`, which a detail may follow, or the name of an error.
+    pub(super) async fn send(
+        &self,
+        client: Client,
+        bootstrap: &str,
+        user: User,
+        request: &Request,
+    ) -> Result<String, Failure> {
+        let mut answers = self.call(client, bootstrap, user, json!({ "request": request })).await?;
+        let answer = answers.remove("answer").unwrap_or_default();
+        // A mistake in our use of the client would be the same for both clusters.
+        let code = answer.split(':').next().unwrap_or_default();
+        match !code.is_empty() && code.chars().all(|it| it.is_ascii_uppercase() || it == '_') {
+            true => Ok(answer),
+            false => Err(Failure::failed(format!("{client:?} can't send {request:?}")).why(answer)),
+        }
+    }
+
+    pub(super) async fn survey(
+        &self,
+        client: Client,
+        bootstrap: &str,
+        user: User,
+        survey: &Survey,
+    ) -> Result<Answers, Failure> {
+        self.call(client, bootstrap, user, json!({ "survey": survey })).await
+    }
+
+    async fn call(&self, client: Client, bootstrap: &str, user: User, mut call: Value) -> Result<Answers, Failure> {
+        let fields = [
+            ("bootstrap", json!(bootstrap)),
+            ("user", json!(user.name())),
+            ("password", json!(PASSWORD)),
+            ("timeout_ms", json!(TIMEOUT_MS)),
+        ];
+        fields.into_iter().for_each(|(field, value)| call[field] = value);
+        let process = if client == Client::Java { &self.java } else { &self.librdkafka };
+        let answered = timeout(CALL_MAX, process.call(call)).await.unwrap_or_else(|_| Err("it hangs".to_owned()));
+        answered.map_err(|reason| Failure::failed(format!("the client {client:?} does not answer")).why(reason))
+    }
+}
+
+/// The command lines of the Java client and of librdkafka.
+fn commands(folder: &Path, say: &dyn Fn(&str)) -> Result<[Command; 2], String> {
+    let java = find_java().ok_or("there is no Java in JAVA_HOME or on the PATH: install Java 17")?;
+    let artifacts = [
+        Artifact::new("org.apache.kafka", "kafka-clients", Release::V3_9.version()),
+        Artifact::new("com.fasterxml.jackson.core", "jackson-databind", "2.16.2"),
+        Artifact::new("org.slf4j", "slf4j-nop", "1.7.36"),
+        compiler_artifact(),
+    ];
+    let jars = maven_jars("twin-clients", &artifacts, say)?;
+    let cache = jars.first().and_then(|jar| jar.ancestors().nth(2)).ok_or("Maven has fetched nothing")?;
+    let jars = class_path(&jars);
+    let class_path = format!("{}:{jars}", compile(&java, &jars, &JAVA_SOURCES, folder)?.display());
+    let (mut java, mut python) = (Command::new(java), Command::new("python3"));
+    java.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx512m", "-cp", &class_path, "twin.Main"]);
+    python.env("PYTHONPATH", install_librdkafka(cache, say)?).args(["-c", PYTHON_SOURCE]);
+    Ok([java, python])
+}
+
+/// Returns the folder with the package, which is kept in `cache`.
+fn install_librdkafka(cache: &Path, say: &dyn Fn(&str)) -> Result<PathBuf, String> {
+    let installed = cache.join(PYTHON_PACKAGE.replace("==", "-"));
+    if installed.exists() {
+        return Ok(installed);
+    }
+    say(&format!("fetching {PYTHON_PACKAGE} with pip into {}", installed.display()));
+    let unfinished = tempfile::tempdir_in(cache).map_err(|error| format!("{}: {error}", cache.display()))?;
+    let mut pip = std::process::Command::new("python3");
+    pip.args(["-m", "pip", "install", "--only-binary", ":all:", PYTHON_PACKAGE, "--target"]).arg(unfinished.path());
+    let advice = "it needs Python 3 with pip (on Debian: apt-get install python3-pip)";
+    let output = pip.output().map_err(|error| format!("librdkafka can't be fetched: {error}; {advice}"))?;
+    if !output.status.success() {
+        return Err(format!(
+            "librdkafka can't be fetched; {advice}: {}",
+            tail(&String::from_utf8_lossy(&output.stderr), 3)
+        ));
+    }
+    // Another process may have been faster.
+    match std::fs::rename(unfinished.path(), &installed) {
+        Err(error) if !installed.exists() => Err(format!("{}: {error}", installed.display())),
+        _ => Ok(installed),
+    }
+}
+
+/// A process that reads a call from each line, and ends with its input.
+struct ClientProcess {
+    _child: Child,
+    calls: Mutex<ChildStdin>,
+    replies: Mutex<Lines<BufReader<ChildStdout>>>,
+    last_id: Cell<u64>,
+    /// Replies that were read while another call was waited for.
+    unclaimed: RefCell<BTreeMap<u64, Answers>>,
+    has_arrived: tokio::sync::Notify,
+}
+
+#[derive(Deserialize)]
+struct Reply {
+    id: u64,
+    answers: Answers,
+}
+
+impl ClientProcess {
+    fn spawn(mut command: Command) -> Result<Self, Failure> {
+        let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn();
+        let mut child = spawned.map_err(|error| Failure::failed("a client does not start").because(&error))?;
+        let (stdin, stdout) =
+            child.stdin.take().zip(child.stdout.take()).ok_or_else(|| Failure::failed("a client has no pipes"))?;
+        Ok(Self {
+            _child: child,
+            calls: Mutex::new(stdin),
+            replies: Mutex::new(BufReader::new(stdout).lines()),
+            last_id: Cell::new(0),
+            unclaimed: RefCell::default(),
+            has_arrived: tokio::sync::Notify::new(),
+        })
+    }
+
+    async fn call(&self, mut call: Value) -> Result<Answers, String> {
+        let id = self.last_id.get() + 1;
+        self.last_id.set(id);
+        call["id"] = json!(id);
+        self.calls.lock().await.write_all(format!("{call}\n").as_bytes()).await.map_err(|error| error.to_string())?;
+        loop {
+            let has_arrived = self.has_arrived.notified();
+            if let Some(answers) = self.unclaimed.borrow_mut().remove(&id) {
+                return Ok(answers);
+            }
+            tokio::select! {
+                () = has_arrived => {}
+                line = async { self.replies.lock().await.next_line().await } => {
+                    let line = line.map_err(|error| error.to_string())?.ok_or("it has ended")?;
+                    let reply: Reply = serde_json::from_str(&line).map_err(|error| format!("{error}: {line}"))?;
+                    self.unclaimed.borrow_mut().insert(reply.id, reply.answers);
+                    self.has_arrived.notify_waiters();
+                }
+            }
+        }
+    }
+}

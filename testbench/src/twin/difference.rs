@@ -1,0 +1,71 @@
+//! A question that the two clusters answer differently.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::Serialize;
+
+use super::clients::Answers;
+
+/// In place of the answer of a cluster that does not have the thing.
+pub(super) const ABSENT: &str = "nothing";
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(super) struct Difference {
+    /// Who has asked: a client, or the operator.
+    pub(super) asker: String,
+    /// It begins with its subject, as in `topic orders: leader of partition 0`.
+    pub(super) question: String,
+    pub(super) reference: String,
+    pub(super) migrated: String,
+}
+
+impl Difference {
+    /// `None` if the answers, of which the reference's comes first, are the same.
+    pub(super) fn between(asker: &str, question: &str, [reference, migrated]: [&str; 2]) -> Option<Self> {
+        (reference != migrated).then(|| Self {
+            asker: asker.to_owned(),
+            question: question.to_owned(),
+            reference: reference.to_owned(),
+            migrated: migrated.to_owned(),
+        })
+    }
+
+    pub(super) fn all_between(asker: &str, answers: [&Answers; 2]) -> Vec<Self> {
+        let questions: BTreeSet<&String> = answers.into_iter().flat_map(Answers::keys).collect();
+        let to = |question: &String| answers.map(|it| it.get(question).map_or(ABSENT, String::as_str));
+        questions.into_iter().filter_map(|question| Self::between(asker, question, to(question))).collect()
+    }
+
+    pub(super) fn subject(&self) -> &str {
+        self.question.split_once(": ").map_or(&self.question, |(subject, _)| subject)
+    }
+
+    /// The question without its subject.
+    pub(super) fn about(&self) -> &str {
+        self.question.split_once(": ").map_or("", |(_, about)| about)
+    }
+}
+
+impl fmt::Display for Difference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { asker, question, reference, migrated } = self;
+        write!(f, "{asker} asks for \"{question}\": {reference} on ZooKeeper, {migrated} in the migrated cluster")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_that_only_one_cluster_has_is_a_difference() {
+        let answers =
+            |pairs: [(&str, &str); 3]| pairs.map(|(question, answer)| (question.to_owned(), answer.to_owned())).into();
+        let reference = answers([("a: same", "1"), ("b: other", "1"), ("c: lost", "1")]);
+        let migrated = answers([("a: same", "1"), ("b: other", "2"), ("d: new", "2")]);
+        let found = Difference::all_between("Java", [&reference, &migrated]);
+        let found: Vec<_> = found.iter().map(|it| (it.subject(), &*it.reference, &*it.migrated)).collect();
+        assert_eq!(found, [("b", "1", "2"), ("c", "1", ABSENT), ("d", ABSENT, "2")]);
+    }
+}

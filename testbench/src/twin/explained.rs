@@ -1,0 +1,190 @@
+//! The differences that are known and announced. docs/what-changes.md is generated from this list.
+
+use std::ops::RangeInclusive;
+
+use super::answers::TIMED_OUT;
+use super::difference::{ABSENT, Difference};
+use super::history::{BROKERS, Stage};
+use super::request::Request;
+
+/// When a difference was found.
+pub(super) struct Circumstances<'a> {
+    pub(super) stage: Stage,
+    pub(super) has_fault: bool,
+    /// The request whose answers differ; `None` for the questions after a step.
+    pub(super) request: Option<&'a Request>,
+}
+
+/// The stages in which a difference exists.
+#[derive(Clone, Copy)]
+enum Period {
+    UntilTheLastRestart,
+    DuringTheRestarts,
+    UntilFinalize,
+    FromGo,
+    WithKafka4,
+    AfterTheUpgrade,
+}
+
+impl Period {
+    fn stages(self) -> RangeInclusive<Stage> {
+        let last_mixed = Stage::DualWrite(BROKERS - 1);
+        match self {
+            Self::UntilTheLastRestart => Stage::TAKEN_OVER..=last_mixed,
+            Self::DuringTheRestarts => Stage::FIRST_RESTART..=last_mixed,
+            Self::UntilFinalize => Stage::TAKEN_OVER..=Stage::DualWrite(BROKERS),
+            Self::FromGo => Stage::TAKEN_OVER..=Stage::Upgraded,
+            Self::WithKafka4 => Stage::FIRST_RESTART..=Stage::Upgraded,
+            Self::AfterTheUpgrade => Stage::Upgraded..=Stage::Upgraded,
+        }
+    }
+
+    fn in_words(self) -> &'static str {
+        match self {
+            Self::UntilTheLastRestart => "from `go` until the last broker's restart",
+            Self::DuringTheRestarts => "from the first broker's restart until the last one's",
+            Self::UntilFinalize => "from `go` until `finalize`",
+            Self::FromGo => "from `go` on, for good",
+            Self::WithKafka4 => "on brokers of Kafka 4, for good",
+            Self::AfterTheUpgrade => "once `metadata.version` is Kafka 4's",
+        }
+    }
+}
+
+struct Explanation {
+    name: &'static str,
+    period: Period,
+    /// For operators: what is different, and what to do.
+    text: &'static str,
+    covers: fn(&Difference, &Circumstances<'_>) -> bool,
+}
+
+const EXPLANATIONS: &[Explanation] = &[
+    Explanation {
+        name: "the controller among the brokers",
+        period: Period::UntilTheLastRestart,
+        text: "Brokers in ZooKeeper mode list the leading controller as one more broker. It has no partitions. Monitoring that \
+               counts brokers sees one too many.",
+        covers: |it, _| it.question == "cluster: brokers" && it.migrated.replace(", 3000]", "]") == it.reference,
+    },
+    Explanation {
+        name: "requests that must be repeated",
+        period: Period::DuringTheRestarts,
+        text: "The two kinds of brokers name different controllers, so a change of topics may fail with `NOT_CONTROLLER`, or in \
+               librdkafka with `_DESTROY_BROKER`. Repeat it. Kafka's Java client does that by itself, except for elections.",
+        covers: |it, _| {
+            it.about() == "first answer" && ["NOT_CONTROLLER", "_DESTROY_BROKER"].contains(&it.migrated.as_str())
+        },
+    },
+    Explanation {
+        name: "requests of old tools",
+        period: Period::UntilFinalize,
+        text: "Deletions, reassignments and elections that a tool writes into ZooKeeper are not carried out. `status` names each, \
+               with the command that does the same ([duties.md](duties.md#requests-of-old-tools)).",
+        covers: |it, _| it.question == "ZooKeeper: request" && it.migrated == "named by status",
+    },
+    Explanation {
+        name: "delete /controller",
+        period: Period::UntilFinalize,
+        text: "`delete /controller` fails. To get another controller, restart the leading one ([claim.md](claim.md#if-controller-was-deleted)).",
+        covers: |it, _| it.question == "ZooKeeper: delete /controller" && it.migrated == "refused",
+    },
+    Explanation {
+        name: "topics while a broker is down",
+        period: Period::FromGo,
+        text: "A broker that is down still counts. New topics, new partitions and reassignments may use it, and then have a replica \
+               that is out of sync until it is back: with three brokers, one of them down, a topic with three replicas used to be \
+               refused. The name of a deleted topic is free at once. A partition with no running replica at all is refused, where \
+               it used to be created without a leader.",
+        covers: |it, when| {
+            let before =
+                [TIMED_OUT, "INVALID_REPLICATION_FACTOR", "INVALID_REPLICA_ASSIGNMENT", "TOPIC_ALREADY_EXISTS"];
+            let is_now = it.migrated.starts_with("OK")
+                || it.reference == TIMED_OUT && it.migrated == "INVALID_REPLICA_ASSIGNMENT";
+            when.has_fault
+                && when.request.is_some_and(Request::changes_partitions)
+                && before.contains(&it.reference.as_str())
+                && is_now
+        },
+    },
+    Explanation {
+        name: "negative quotas",
+        period: Period::FromGo,
+        text: "A quota of zero or less is refused, unless a broker in ZooKeeper mode gets the request. To lift a quota, delete it.",
+        covers: |it, when| {
+            matches!(when.request, Some(Request::AlterQuota { value: Some("-1"), .. }))
+                && it.migrated == "INVALID_REQUEST"
+        },
+    },
+    Explanation {
+        name: "the reason for a refusal",
+        period: Period::FromGo,
+        text: "A request that was refused before is still refused, but KRaft checks it in another order. For example, a topic with \
+               too many replicas and an invalid config gets `INVALID_CONFIG` instead of `INVALID_REPLICATION_FACTOR`.",
+        covers: |it, when| when.request.is_some() && is_refusal(&it.reference) && is_refusal(&it.migrated),
+    },
+    Explanation {
+        name: "configs that come and go",
+        period: Period::WithKafka4,
+        text: "Topics no longer show `message.format.version`, `message.downconversion.enable` and \
+               `message.timestamp.difference.max.ms`, and show some new configs with their defaults.",
+        covers: |it, _| {
+            let removed =
+                ["message.format.version", "message.downconversion.enable", "message.timestamp.difference.max.ms"];
+            it.about().strip_prefix("config ").is_some_and(|key| {
+                removed.contains(&key) && it.migrated == ABSENT
+                    || it.reference == ABSENT && it.migrated.ends_with(" from DEFAULT_CONFIG")
+            })
+        },
+    },
+    Explanation {
+        name: "timestamps in the future",
+        period: Period::WithKafka4,
+        text: "Messages whose timestamp is more than an hour ahead are refused, because the default of \
+               `log.message.timestamp.after.max.ms` has changed. To keep taking them, set it to 9223372036854775807 in the brokers' files.",
+        covers: |it, _| {
+            it.about() == "config message.timestamp.after.max.ms" && it.migrated == "3600000 from DEFAULT_CONFIG"
+        },
+    },
+    Explanation {
+        name: "min.insync.replicas becomes dynamic",
+        period: Period::AfterTheUpgrade,
+        text: "Kafka stores the controllers' `min.insync.replicas`, which is the brokers', as a dynamic default of the cluster. From \
+               then on a change in the brokers' files has no effect: use `kafka-configs.sh --entity-default`.",
+        covers: |it, _| {
+            let value = it.migrated.strip_suffix("DYNAMIC_DEFAULT_BROKER_CONFIG");
+            // The topics show whether the value is the same.
+            let is_same =
+                |value| it.reference.starts_with(value) || it.subject() == "brokers" && it.reference == ABSENT;
+            it.about().starts_with("config min.insync.replicas") && value.is_some_and(is_same)
+        },
+    },
+    Explanation {
+        name: "empty ISRs",
+        period: Period::AfterTheUpgrade,
+        text: "A partition without a leader shows an empty ISR, where it used to show its last replica. Kafka remembers that one as an \
+               eligible leader replica (KIP-966).",
+        covers: |it, when| {
+            when.has_fault && it.about().starts_with("ISR of") && it.migrated == "[]" && !it.reference.contains(',')
+        },
+    },
+];
+
+/// Whether an answer says that the request itself is wrong, or not allowed.
+fn is_refusal(answer: &str) -> bool {
+    ["INVALID_", "UNKNOWN_TOPIC_", "NO_REASSIGNMENT_"].iter().any(|start| answer.starts_with(start))
+        || answer.ends_with("_AUTHORIZATION_FAILED")
+}
+
+/// The name of the explanation for a difference, if it has one.
+pub(super) fn explain(difference: &Difference, circumstances: &Circumstances<'_>) -> Option<&'static str> {
+    let applies =
+        |it: &&Explanation| it.period.stages().contains(&circumstances.stage) && (it.covers)(difference, circumstances);
+    EXPLANATIONS.iter().find(applies).map(|it| it.name)
+}
+
+/// The table of docs/what-changes.md.
+pub(crate) fn differences_as_markdown() -> String {
+    let row = |it: &Explanation| format!("| {} | {} | {} |\n", it.name, it.period.in_words(), it.text);
+    format!("| | when | what is different |\n| --- | --- | --- |\n{}", EXPLANATIONS.iter().map(row).collect::<String>())
+}

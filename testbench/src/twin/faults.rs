@@ -1,0 +1,270 @@
+//! Faults and incidents, as they happen to one cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use controller::failure::Failure;
+use serde_json::{Value, json};
+use store_zk::client::{ZkAcl, ZkOp};
+use tokio::time::sleep;
+
+use super::history::{BROKERS, Fault, Stage};
+use super::request::Request;
+use super::side::Side;
+use crate::harness::{FIRST_CONTROLLER, until};
+use crate::kafka::PartitionSeen;
+
+/// How long a broker in KRaft mode takes to tell its controller on which disk a replica is (`AssignmentsManager`).
+const DISKS_REPORTED_WITHIN: Duration = Duration::from_millis(1_500);
+
+/// A fault that has not been healed yet.
+pub(super) struct ActiveFault {
+    pub(super) broker: i32,
+    kind: Fault,
+    /// The replicas on a failed disk, as `TOPIC-PARTITION`.
+    on_failed_disk: BTreeSet<String>,
+}
+
+impl ActiveFault {
+    /// Whether clients are no longer to see this broker.
+    pub(super) fn hides(&self, broker: i32) -> bool {
+        self.broker == broker && self.kind != Fault::FailedDisk
+    }
+
+    /// Whether this broker's replica of a partition is out of order.
+    pub(super) fn affects(&self, broker: i32, partition: &PartitionSeen) -> bool {
+        self.hides(broker) || self.broker == broker && self.on_failed_disk.contains(&directory_name(partition))
+    }
+}
+
+/// The lengths of a broker's segments at a moment when they count as synced.
+pub(super) struct SyncedLogs(BTreeMap<PathBuf, u64>);
+
+fn directory_name(partition: &PartitionSeen) -> String {
+    format!("{}-{}", partition.topic, partition.partition)
+}
+
+fn entries(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let paths =
+        fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>());
+    paths.map_err(|error| Failure::failed(format!("can't read {}", folder.display())).because(&error))
+}
+
+/// Deletes what a log directory has, except for its identity.
+fn empty_directory(log_dir: &Path) -> Result<(), Failure> {
+    for path in entries(log_dir)?.iter().filter(|path| !path.ends_with("meta.properties")) {
+        if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
+            .map_err(Failure::unwritten(path))?;
+    }
+    Ok(())
+}
+
+impl Side<'_> {
+    /// `assigned` are the partitions that have the same replicas in both clusters.
+    pub(super) async fn begin_fault(
+        &mut self,
+        broker: i32,
+        kind: Fault,
+        assigned: &[PartitionSeen],
+    ) -> Result<(), Failure> {
+        let mut on_failed_disk = BTreeSet::new();
+        match kind {
+            Fault::Stopped => self.broker(broker).stop().await?,
+            Fault::Killed | Fault::Emptied => self.kill_broker(broker).await?,
+            Fault::Paused => self.broker(broker).signal("STOP")?,
+            Fault::CutOffFromZooKeeper => self.broker(broker).link.cut(),
+            Fault::CutOffOneWay => {
+                // Otherwise each new connection would renew the session.
+                self.broker(broker).link.proxy.set_refusing(true);
+                self.broker(broker).link.proxy.set_holding_requests(true);
+            }
+            Fault::FailedDisk => on_failed_disk = self.fail_disk(broker, assigned).await?,
+        }
+        self.fault = Some(ActiveFault { broker, kind, on_failed_disk });
+        Ok(())
+    }
+
+    pub(super) async fn heal(&mut self) -> Result<(), Failure> {
+        let Some(ActiveFault { broker, kind, .. }) = self.fault.take() else { return Ok(()) };
+        match kind {
+            Fault::Paused => return self.broker(broker).signal("CONT"),
+            Fault::CutOffFromZooKeeper | Fault::CutOffOneWay => {
+                let link = &self.broker(broker).link;
+                link.proxy.cut_all();
+                link.proxy.set_holding_requests(false);
+                link.heal();
+                return Ok(());
+            }
+            Fault::Stopped | Fault::Killed => {}
+            Fault::Emptied => self.broker(broker).log_dirs.iter().try_for_each(|it| empty_directory(it))?,
+            Fault::FailedDisk => {
+                self.broker(broker).stop().await?;
+                let disk = self.broker(broker).log_dirs[1].clone();
+                let replaced = fs::remove_file(&disk).and_then(|()| fs::rename(disk.with_extension("failed"), &disk));
+                replaced.map_err(Failure::unwritten(&disk))?;
+                empty_directory(&disk)?;
+            }
+        }
+        self.start_broker(broker).await
+    }
+
+    async fn kill_broker(&mut self, id: i32) -> Result<(), Failure> {
+        self.cluster.brokers[id.cast_unsigned() as usize].kill(&self.cluster.zookeeper).await
+    }
+
+    /// Returns the replicas that were on the disk. Each broker distributes them in its own order, so they are moved first:
+    /// those of even partitions to the second disk, which fails.
+    async fn fail_disk(&mut self, broker: i32, assigned: &[PartitionSeen]) -> Result<BTreeSet<String>, Failure> {
+        let disks = self.broker(broker).log_dirs.clone();
+        let mut wanted = Vec::new();
+        for it in assigned.iter().filter(|it| it.replicas.contains(&broker)) {
+            let disk = &disks[usize::from(it.partition % 2 == 0)];
+            let (topic, directory) = (it.topic.clone(), disk.display().to_string());
+            self.require(&Request::MoveReplica { topic, partition: it.partition, broker, directory }).await?;
+            wanted.push(disk.join(directory_name(it)));
+        }
+        until("the replicas are on their disks", async || wanted.iter().all(|it| it.exists())).await?;
+        sleep(DISKS_REPORTED_WITHIN).await;
+        let (disk, paths) = (&disks[1], entries(&disks[1])?);
+        fs::rename(disk, disk.with_extension("failed"))
+            .and_then(|()| fs::write(disk, ""))
+            .map_err(Failure::unwritten(disk))?;
+        let replicas = paths.iter().filter_map(|path| Some(path.file_name()?.to_str()?.to_owned()));
+        Ok(replicas.collect())
+    }
+
+    fn segments(&mut self, broker: i32, of: &[PartitionSeen]) -> Result<Vec<PathBuf>, Failure> {
+        let mut files = Vec::new();
+        for partition in of.iter().filter(|it| it.replicas.contains(&broker)) {
+            files.extend(entries(&self.broker(broker).replica_dir(&directory_name(partition))?)?);
+        }
+        files.retain(|file| file.extension().is_some_and(|it| it == "log"));
+        Ok(files)
+    }
+
+    pub(super) fn note_synced(&mut self, broker: i32, assigned: &[PartitionSeen]) -> Result<SyncedLogs, Failure> {
+        let length = |file: PathBuf| Ok((file.clone(), fs::metadata(&file).map_err(Failure::unwritten(&file))?.len()));
+        Ok(SyncedLogs(self.segments(broker, assigned)?.into_iter().map(length).collect::<Result<_, Failure>>()?))
+    }
+
+    /// Kills a broker, cuts off what it has written since `synced`, and starts it again.
+    pub(super) async fn cut_power(
+        &mut self,
+        broker: i32,
+        assigned: &[PartitionSeen],
+        synced: SyncedLogs,
+        is_unseen: bool,
+    ) -> Result<(), Failure> {
+        let is_unseen = is_unseen && self.stage >= Stage::TAKEN_OVER;
+        if is_unseen {
+            self.kill_controller();
+        }
+        self.kill_broker(broker).await?;
+        for segment in self.segments(broker, assigned)? {
+            let length = synced.0.get(&segment).copied().unwrap_or(0);
+            let file = fs::OpenOptions::new().write(true).open(&segment);
+            file.and_then(|file| file.set_len(length)).map_err(Failure::unwritten(&segment))?;
+        }
+        self.launch_broker(broker)?;
+        if is_unseen {
+            if !self.stage.runs_in_kraft_mode(broker) {
+                let znode = self.broker(broker).znode();
+                until("the broker is back in ZooKeeper", async || self.cluster.zookeeper.has(&znode).await).await?;
+            }
+            self.start_controller(&[]).await?;
+        }
+        self.broker(broker).wait_until_started().await
+    }
+
+    /// Returns whether `/controller` could be deleted.
+    pub(super) async fn replace_controller(&mut self) -> Result<bool, Failure> {
+        let is_deleted = self.cluster.zookeeper.write(vec![ZkOp::delete("/controller", None)]).await.is_ok();
+        if self.stage < Stage::TAKEN_OVER {
+            self.wait_until_a_broker_is_controller().await?;
+        } else {
+            self.kill_controller();
+            self.start_controller(&[]).await?;
+        }
+        Ok(is_deleted)
+    }
+
+    pub(super) async fn force_election(&mut self) -> Result<(), Failure> {
+        self.cluster.zookeeper.delete_controller().await?;
+        self.wait_until_a_broker_is_controller().await
+    }
+
+    pub(super) async fn wait_until_a_broker_is_controller(&self) -> Result<(), Failure> {
+        let is_a_broker = async || self.cluster.zookeeper.controller().await.is_some_and(|id| id < FIRST_CONTROLLER);
+        until("a broker is the controller", is_a_broker).await
+    }
+
+    /// Lets the sessions of the brokers from `first` on expire.
+    pub(super) async fn expire_sessions(&mut self, first: i32) -> Result<(), Failure> {
+        (first..BROKERS).for_each(|id| self.broker(id).link.cut());
+        let are_gone = async || {
+            let ids = self.cluster.zookeeper.children("/brokers/ids").await;
+            ids.is_ok_and(|ids| (first..BROKERS).all(|id| !ids.contains(&id.to_string())))
+        };
+        until("the sessions have expired", are_gone).await?;
+        (first..BROKERS).for_each(|id| self.broker(id).link.heal());
+        for id in first..BROKERS {
+            let znode = self.broker(id).znode();
+            until("the brokers are back in ZooKeeper", async || self.cluster.zookeeper.has(&znode).await).await?;
+        }
+        Ok(())
+    }
+
+    /// Restarts a broker while ZooKeeper gets no request from the controllers.
+    pub(super) async fn restart_while_controllers_are_cut_off(&mut self, broker: i32) -> Result<(), Failure> {
+        self.cluster.controllers.link.proxy.set_holding_requests(true);
+        self.broker(broker).stop().await?;
+        self.start_broker(broker).await?;
+        self.cluster.controllers.link.proxy.set_holding_requests(false);
+        Ok(())
+    }
+
+    /// Writes a request into ZooKeeper. Returns its znode if only a controller in ZooKeeper mode carries it out.
+    pub(super) async fn write_as_old_tool(&self, request: &Request) -> Result<Option<String>, Failure> {
+        let create = |path: &str, data: Value| ZkOp::create(path, data.to_string(), ZkAcl::world_all());
+        let (operations, ignored) = match request {
+            Request::CreateTopic { topic, assignment, .. } => {
+                let partitions: BTreeMap<_, _> =
+                    (0..).zip(assignment).map(|(number, it)| (format!("{number}"), it)).collect();
+                let config = create(&format!("/config/topics/{topic}"), json!({ "version": 1, "config": {} }));
+                (
+                    vec![
+                        config,
+                        create(&format!("/brokers/topics/{topic}"), json!({ "version": 1, "partitions": partitions })),
+                    ],
+                    None,
+                )
+            }
+            Request::AlterConfig { name, key, value, .. } => {
+                let config = json!({ "version": 1, "config": { *key: value } }).to_string();
+                let notification = ZkOp::Create {
+                    path: "/config/changes/config_change_".to_owned(),
+                    data: json!({ "version": 2, "entity_path": format!("topics/{name}") }).to_string().into(),
+                    acl: ZkAcl::world_all(),
+                    mode: store_zk::client::CreateMode::PersistentSequential,
+                };
+                (vec![ZkOp::set_data(format!("/config/topics/{name}"), config, None), notification], None)
+            }
+            Request::DeleteTopic { topic } => {
+                let path = format!("/admin/delete_topics/{topic}");
+                (vec![create(&path, Value::Null)], Some(path))
+            }
+            Request::Reassign { topic, partition, replicas } => {
+                let (path, moved) = (
+                    "/admin/reassign_partitions",
+                    json!({ "topic": topic, "partition": partition, "replicas": replicas }),
+                );
+                (vec![create(path, json!({ "version": 1, "partitions": [moved] }))], Some(path.to_owned()))
+            }
+            _ => return Err(Failure::failed(format!("no old tool writes {request:?}"))),
+        };
+        self.cluster.zookeeper.write(operations).await.map(|()| ignored)
+    }
+}

@@ -1,0 +1,437 @@
+//! Draws a history from a seed. It guesses which topics exist, so that most requests succeed; the clusters decide.
+
+use std::collections::BTreeMap;
+
+use super::history::{BROKERS, Fault, History, Incident, Stage, Step};
+use super::request::{Assignment, Client, PASSWORD, Request, User};
+use super::settings::BrokerSettings;
+use crate::interop::Shape;
+use crate::seed::Random;
+
+/// Configs of topics, of which the last three are invalid.
+const TOPIC_CONFIGS: [(&str, &str); 13] = [
+    ("retention.ms", "-1"),
+    ("retention.ms", "86400000"),
+    ("min.insync.replicas", "1"),
+    ("min.insync.replicas", "2"),
+    ("unclean.leader.election.enable", "true"),
+    ("unclean.leader.election.enable", "false"),
+    ("cleanup.policy", "compact"),
+    ("compression.type", "gzip"),
+    ("message.timestamp.type", "LogAppendTime"),
+    ("leader.replication.throttled.replicas", "0:1"),
+    ("retention.ms", "soon"),
+    ("min.insync.replicas", "0"),
+    ("no.such.config", "1"),
+];
+
+/// Configs of brokers, of which the last two can't be set.
+const BROKER_CONFIGS: [(&str, &str); 7] = [
+    ("log.retention.ms", "172800000"),
+    ("min.insync.replicas", "2"),
+    ("unclean.leader.election.enable", "true"),
+    ("message.max.bytes", "2000000"),
+    ("log.cleaner.backoff.ms", "20000"),
+    ("num.partitions", "5"),
+    ("log.retention.ms", "soon"),
+];
+
+/// Bounds for [`Generator::request`]. The requests that change partitions come first, because a fault affects them most.
+const OF_PARTITIONS: u32 = 35;
+const ALL_KINDS: u32 = 100;
+
+const GROUPS: [&str; 2] = ["billing", "audit"];
+const TRANSACTIONAL_IDS: [&str; 2] = ["payments", "refunds"];
+
+pub(super) fn generate_history(seed: u64, shapes: &[Shape], quick: bool) -> History {
+    let settings = BrokerSettings::draw(seed, shapes);
+    let mut generator = Generator {
+        random: Random::of(seed, "steps", 0),
+        settings: &settings,
+        steps: Vec::new(),
+        assigned: BTreeMap::new(),
+        placed: Vec::new(),
+        deleted: Vec::new(),
+        numbers: 0,
+    };
+    generator.fill(quick);
+    History { seed, steps: (1..).zip(generator.steps).collect(), settings, is_whole: true }
+}
+
+struct Generator<'a> {
+    random: Random,
+    settings: &'a BrokerSettings,
+    steps: Vec<Step>,
+    /// The topics that were created with their replicas, each with its numbers of partitions and of replicas.
+    assigned: BTreeMap<String, (u32, usize)>,
+    /// The topics whose replicas a controller has placed.
+    placed: Vec<String>,
+    deleted: Vec<String>,
+    /// How many numbers were used for names and messages.
+    numbers: u64,
+}
+
+impl Generator<'_> {
+    fn fill(&mut self, quick: bool) {
+        for _ in 0..2 {
+            let topic = self.new_name("assigned");
+            let assignment = self.assignment(3, 2);
+            self.push_request(User::Anonymous, Request::creation(&topic, assignment));
+            let produce = self.produce(topic);
+            self.push_request(User::Anonymous, produce);
+        }
+        let last = if quick { Stage::Finalized } else { Stage::Upgraded };
+        let (mut stage, mut may_roll_back) = (Stage::ZooKeeper, !quick && self.random.percent(15));
+        loop {
+            // Most of it happens while our controllers govern.
+            let is_ours = (Stage::TAKEN_OVER..=Stage::Finalized).contains(&stage);
+            let count = self.random.below(if is_ours && !quick { 7 } else { 3 }) + 1;
+            (0..count).for_each(|_| self.push_activity(ALL_KINDS));
+            let fault_percent = if quick {
+                15
+            } else if is_ours {
+                50
+            } else {
+                20
+            };
+            if self.random.percent(fault_percent) {
+                self.push_fault();
+            }
+            if stage == last {
+                return self.steps.push(Step::Heal);
+            } else if stage == Stage::TAKEN_OVER && std::mem::take(&mut may_roll_back) {
+                self.steps.push(Step::RollBack);
+                stage = Stage::ZooKeeper;
+                continue;
+            } else if stage == Stage::Prepared && !quick && self.random.percent(15) {
+                self.steps.push(Step::Trial);
+            }
+            self.steps.push(Step::Advance);
+            stage = stage.next();
+        }
+    }
+
+    fn push_fault(&mut self) {
+        let broker = self.broker();
+        if self.random.percent(40) {
+            return self.steps.push(Step::Incident(self.random.pick([
+                Incident::PowerCut(broker),
+                Incident::UnseenPowerCut(broker),
+                Incident::NewController,
+                Incident::ForcedElection,
+                Incident::ExpiredSessions,
+                Incident::ControllersCutOff(broker),
+            ])));
+        }
+        let fault = self.random.pick([
+            Fault::Stopped,
+            Fault::Killed,
+            Fault::Emptied,
+            Fault::Paused,
+            Fault::CutOffFromZooKeeper,
+            Fault::CutOffOneWay,
+            Fault::FailedDisk,
+        ]);
+        self.steps.push(Step::Begin(broker, fault));
+        for _ in 0..self.random.below(4) + 2 {
+            let kinds = self.random.pick([OF_PARTITIONS, ALL_KINDS]);
+            self.push_activity(kinds);
+        }
+        if self.random.percent(75) {
+            self.steps.push(Step::Heal);
+        }
+    }
+
+    fn push_activity(&mut self, kinds: u32) {
+        if self.random.percent(6) {
+            let request = self.request_of_old_tool();
+            self.expect_success(&request);
+            return self.steps.push(Step::OldTool(request));
+        }
+        let user = match self.settings.is_secured {
+            true => self.random.pick([User::Anonymous, User::Admin, User::Admin, User::Alice, User::Alice, User::Bob]),
+            false => User::Anonymous,
+        };
+        let request = self.request(kinds);
+        self.push_request(user, request);
+    }
+
+    fn push_request(&mut self, user: User, request: Request) {
+        if user != User::Bob {
+            self.expect_success(&request);
+        }
+        let client =
+            if request.is_only_in_java() || self.random.percent(50) { Client::Java } else { Client::Librdkafka };
+        self.steps.push(Step::Request(client, user, request));
+    }
+
+    fn expect_success(&mut self, request: &Request) {
+        match request {
+            Request::CreateTopic { topic, assignment, validate_only: false, configs, .. } => {
+                let is_valid = configs.iter().all(|(key, value)| !TOPIC_CONFIGS[10..].contains(&(key, value)));
+                match u32::try_from(assignment.len()) {
+                    _ if !is_valid => {}
+                    Ok(partitions @ 1..) => {
+                        self.assigned.entry(topic.clone()).or_insert((partitions, assignment[0].len()));
+                    }
+                    _ => self.placed.push(topic.clone()),
+                }
+            }
+            Request::DeleteTopic { topic } if self.settings.deletes_topics() => {
+                self.assigned.remove(topic);
+                self.placed.retain(|it| it != topic);
+                self.deleted.push(topic.clone());
+            }
+            Request::AddPartitions { topic, total, .. } => {
+                self.assigned.entry(topic.clone()).and_modify(|(partitions, _)| *partitions = *total.max(partitions));
+            }
+            _ => {}
+        }
+    }
+
+    /// Draws one of the first `kinds` of a hundred.
+    fn request(&mut self, kinds: u32) -> Request {
+        let (topic, partitions) = self.assigned_topic();
+        let partition = self.random.below(partitions).cast_signed();
+        match self.random.below(kinds) {
+            _ if self.assigned.len() < 2 => self.create_topic(),
+            0..14 => self.create_topic(),
+            14..19 => Request::DeleteTopic { topic: self.any_topic() },
+            19..24 => self.add_partitions(topic, partitions),
+            24..31 => {
+                let count = if self.random.percent(10) { 0 } else { self.random.below(3) + 1 };
+                Request::Reassign { topic, partition, replicas: self.replicas(count) }
+            }
+            31..35 => Request::ElectLeader { topic, partition, unclean: self.random.percent(40) },
+            35..37 => Request::DeleteRecords { topic, partition, before: self.random.pick([-1, 1, 1000]) },
+            37..47 => self.alter_topic_config(),
+            47..52 => self.alter_broker_config(),
+            52..57 => self.alter_acl(topic),
+            57..61 => self.alter_quota(),
+            61..65 => Request::AlterPassword {
+                user: self.random.pick(["alice", "bob", "carol", "carol"]),
+                mechanism: self.random.pick(["SCRAM_SHA_256", "SCRAM_SHA_512"]),
+                iterations: self.random.pick([4096, 4096, 8192, 100]),
+                password: self.random.pick([Some(PASSWORD), Some(PASSWORD), Some("another"), None]),
+            },
+            65..67 => Request::CreateToken {},
+            67..69 => Request::AlterTokens { expire: self.random.percent(50) },
+            69..73 if self.settings.creates_topics() => {
+                let topic = self.new_name("automatic");
+                self.placed.push(topic.clone());
+                self.produce(topic)
+            }
+            69..90 => {
+                let topic = self.any_topic();
+                self.produce(topic)
+            }
+            90 => Request::FenceProducer { transactional_id: self.random.pick(TRANSACTIONAL_IDS) },
+            91..96 => Request::Consume { group: self.random.pick(GROUPS), topic },
+            96..99 => {
+                let (group, offset) = (self.random.pick(GROUPS), self.random.pick([Some(0), Some(0), None]));
+                Request::AlterOffset { group, topic, partition, offset }
+            }
+            _ => Request::DeleteGroup { group: self.random.pick(GROUPS) },
+        }
+    }
+
+    fn request_of_old_tool(&mut self) -> Request {
+        let (topic, _) = self.assigned_topic();
+        match self.random.below(4) {
+            0 => Request::creation(&self.new_name("assigned"), self.assignment(2, 2)),
+            1 => Request::DeleteTopic { topic },
+            2 => Request::Reassign { topic, partition: 0, replicas: self.replicas(2) },
+            _ => {
+                let (key, value) =
+                    self.random.pick([("retention.ms", Some("7200000")), ("segment.ms", Some("3600000"))]);
+                Request::AlterConfig { resource: "TOPIC", name: topic, operation: "REPLACE", key, value }
+            }
+        }
+    }
+
+    fn create_topic(&mut self) -> Request {
+        let configs = (0..self.random.pick([0, 0, 1, 2])).map(|_| self.random.pick(TOPIC_CONFIGS)).collect();
+        let validate_only = self.random.percent(10);
+        if self.random.percent(35) {
+            let partitions = self.random.pick([None, None, Some(1), Some(3)]);
+            let replication_factor = self.random.pick([None, None, None, Some(2), Some(3), Some(4)]);
+            let (topic, assignment) = (self.new_name("placed"), Vec::new());
+            return Request::CreateTopic { topic, assignment, partitions, replication_factor, configs, validate_only };
+        }
+        let topic = match self.random.below(10) {
+            0 => self.assigned_topic().0,
+            1..4 => self.deleted.pop().unwrap_or_else(|| self.new_name("assigned")),
+            _ => self.new_name("assigned"),
+        };
+        let (partitions, factor) = (self.random.below(3) + 1, self.random.pick([1, 2, 2, 3, 3]));
+        let assignment = self.assignment(partitions, factor);
+        Request::CreateTopic { topic, assignment, partitions: None, replication_factor: None, configs, validate_only }
+    }
+
+    fn add_partitions(&mut self, topic: String, partitions: u32) -> Request {
+        match self.random.below(10) {
+            0 => Request::AddPartitions { topic, total: partitions, assignment: Vec::new() },
+            1..4 => match self.placed.last() {
+                Some(topic) => Request::AddPartitions { topic: topic.clone(), total: 4, assignment: Vec::new() },
+                None => Request::AddPartitions { topic: "missing".to_owned(), total: 2, assignment: Vec::new() },
+            },
+            _ => {
+                let factor = self.assigned.get(&topic).map_or(1, |(_, factor)| *factor);
+                let replicas = self.replicas(3).into_iter().take(factor).collect();
+                Request::AddPartitions { topic, total: partitions + 1, assignment: vec![replicas] }
+            }
+        }
+    }
+
+    fn alter_topic_config(&mut self) -> Request {
+        let (key, value) = self.random.pick(TOPIC_CONFIGS);
+        let operation = self.random.pick(["SET", "SET", "SET", "DELETE", "REPLACE", "APPEND", "SUBTRACT"]);
+        let name = if self.random.percent(5) { "missing".to_owned() } else { self.any_topic() };
+        Request::AlterConfig {
+            resource: "TOPIC",
+            name,
+            operation,
+            key,
+            value: (operation != "DELETE").then_some(value),
+        }
+    }
+
+    fn alter_broker_config(&mut self) -> Request {
+        let (key, value) = self.random.pick(BROKER_CONFIGS);
+        let operation = self.random.pick(["SET", "SET", "SET", "DELETE", "REPLACE"]);
+        // A controller acts on the value of the broker that it runs in, and each cluster elects another one.
+        let is_default = key.starts_with("unclean") || self.random.percent(60);
+        let name = if is_default { String::new() } else { self.broker().to_string() };
+        Request::AlterConfig {
+            resource: "BROKER",
+            name,
+            operation,
+            key,
+            value: (operation != "DELETE").then_some(value),
+        }
+    }
+
+    fn alter_acl(&mut self, topic: String) -> Request {
+        let (resource, name, pattern) = match self.random.below(5) {
+            0 | 1 => ("TOPIC", topic, "LITERAL"),
+            2 => ("TOPIC", "assigned".to_owned(), "PREFIXED"),
+            3 => ("TOPIC", "*".to_owned(), "LITERAL"),
+            _ => ("CLUSTER", "kafka-cluster".to_owned(), "LITERAL"),
+        };
+        Request::AlterAcl {
+            remove: self.random.percent(25),
+            resource,
+            name,
+            pattern,
+            principal: self.random.pick(["User:alice", "User:bob", "User:bob", "User:*"]),
+            operation: self.random.pick([
+                "ALL",
+                "ALL",
+                "WRITE",
+                "CREATE",
+                "DELETE",
+                "ALTER",
+                "ALTER_CONFIGS",
+                "DESCRIBE",
+            ]),
+            permission: self.random.pick(["ALLOW", "ALLOW", "ALLOW", "DENY"]),
+        }
+    }
+
+    fn alter_quota(&mut self) -> Request {
+        let (entity, name) = self.random.pick([
+            ("user", Some("alice")),
+            ("user", None),
+            ("client-id", Some("a/b")),
+            ("ip", Some("10.0.0.1")),
+        ]);
+        let key =
+            self.random.pick(["producer_byte_rate", "controller_mutation_rate", "connection_creation_rate", "speed"]);
+        Request::AlterQuota {
+            entity,
+            name,
+            key,
+            value: self.random.pick([Some("5000000"), Some("5000000"), Some("-1"), None]),
+        }
+    }
+
+    fn produce(&mut self, topic: String) -> Request {
+        let partition =
+            self.random.below(self.assigned.get(&topic).map_or(1, |(partitions, _)| *partitions)).cast_signed();
+        let messages = (0..=self.random.below(3)).map(|_| self.new_number()).collect();
+        let transactional_id = self.random.percent(30).then(|| self.random.pick(TRANSACTIONAL_IDS));
+        Request::Produce { topic, partition, messages, transactional_id, abort: self.random.percent(25) }
+    }
+
+    fn new_number(&mut self) -> u64 {
+        self.numbers += 1;
+        self.numbers
+    }
+
+    fn new_name(&mut self, kind: &str) -> String {
+        format!("{kind}-{}", self.new_number())
+    }
+
+    fn broker(&mut self) -> i32 {
+        self.random.below(BROKERS.cast_unsigned()).cast_signed()
+    }
+
+    fn replicas(&mut self, count: u32) -> Vec<i32> {
+        let mut brokers: Vec<_> = (0..BROKERS).collect();
+        self.random.shuffle(&mut brokers);
+        brokers.into_iter().take(count as usize).collect()
+    }
+
+    fn assignment(&mut self, partitions: u32, factor: u32) -> Assignment {
+        (0..partitions).map(|_| self.replicas(factor)).collect()
+    }
+
+    fn assigned_topic(&mut self) -> (String, u32) {
+        let mut topics: Vec<_> =
+            self.assigned.iter().map(|(topic, (partitions, _))| (topic.clone(), *partitions)).collect();
+        self.random.shuffle(&mut topics);
+        topics.pop().unwrap_or_else(|| ("missing".to_owned(), 1))
+    }
+
+    fn any_topic(&mut self) -> String {
+        self.random.shuffle(&mut self.placed);
+        match self.placed.last() {
+            Some(topic) if self.random.percent(20) => topic.clone(),
+            _ => self.assigned_topic().0,
+        }
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::interop::shapes;
+
+    #[test]
+    fn a_seed_determines_its_history() {
+        let shapes = shapes().unwrap();
+        assert_eq!(generate_history(1, &shapes, false), generate_history(1, &shapes, false));
+        assert_ne!(generate_history(1, &shapes, false).steps, generate_history(2, &shapes, false).steps);
+    }
+
+    #[test]
+    fn fifty_histories_have_every_kind_of_step_and_each_reaches_kafka_4() {
+        let (shapes, mut kinds) = (shapes().unwrap(), BTreeSet::new());
+        for seed in 1..=50 {
+            let mut stage = Stage::ZooKeeper;
+            for (_, step) in generate_history(seed, &shapes, false).steps {
+                kinds.insert(step.kind());
+                stage = match step {
+                    Step::Advance => stage.next(),
+                    Step::RollBack => Stage::ZooKeeper,
+                    _ => stage,
+                };
+            }
+            assert_eq!(stage, Stage::Upgraded, "seed {seed}");
+        }
+        let count = |group| kinds.iter().filter(|(of, _)| *of == group).count();
+        assert_eq!(["requests", "old tools", "faults", "operator"].map(count), [17, 4, 13, 4], "{kinds:?}");
+    }
+}

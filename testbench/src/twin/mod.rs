@@ -1,0 +1,142 @@
+//! The twin: whatever a cluster does with Kafka's own controller in ZooKeeper mode, it must do with ours.
+//!
+//! Two real clusters start from the same files. The *reference* stays on ZooKeeper, and the *migrated* one goes through
+//! every stage up to Kafka 4. Both get the same requests and faults, and after each step two clients ask both the same
+//! questions. Every difference fails the history, unless [`explained`] has it.
+//!
+//! - [`history`] and [`request`] say what can happen; [`generate`] and [`settings`] draw it from a seed;
+//! - [`pair`] does it to two [`side`]s, with [`faults`], [`stages`] and [`clients`]; [`answers`], [`difference`] and [`broker_view`] compare;
+//! - [`shrink`] finds the steps that matter, and [`report`] adds up.
+
+mod answers;
+mod broker_view;
+mod clients;
+mod difference;
+mod explained;
+mod faults;
+mod generate;
+mod history;
+mod pair;
+mod report;
+mod request;
+mod settings;
+mod shrink;
+mod side;
+mod stages;
+
+use std::path::PathBuf;
+
+use controller::failure::Failure;
+use futures::{StreamExt as _, stream};
+use zk2kraft::cli::Shell;
+
+use self::clients::Clients;
+pub(crate) use self::explained::differences_as_markdown;
+use self::history::History;
+use self::pair::{Pair, Stop};
+use self::report::{FailedHistory, Tally, TwinReport};
+use crate::harness::Run;
+use crate::interop::{Lab, shapes};
+
+/// The options of `cargo xtask twin`.
+pub(crate) struct TwinOptions {
+    pub(crate) first_seed: u64,
+    pub(crate) histories: usize,
+    pub(crate) jobs: usize,
+    /// The numbers of the steps to run; `None` for all.
+    pub(crate) steps: Option<Vec<usize>>,
+    /// How often the first failed history may be replayed to shrink it.
+    pub(crate) replays_max: usize,
+    pub(crate) quick: bool,
+    pub(crate) program: PathBuf,
+}
+
+/// Runs the histories, and shrinks the first one that has a difference.
+///
+/// # Errors
+/// A client or a release of Kafka can't be had. What goes wrong within a history is in the report.
+pub(crate) async fn run(options: &TwinOptions, shell: &Shell) -> Result<TwinReport, Failure> {
+    let (lab, shapes) = (Lab::new(shell)?, shapes()?);
+    let twin = Twin { options, shell, clients: Clients::start(&lab).await? };
+    let history = |seed| {
+        let history = generate::generate_history(seed, &shapes, options.quick);
+        options.steps.as_ref().map_or_else(|| history.clone(), |numbers| history.only(numbers))
+    };
+    let seeds = (0..).map(|index| options.first_seed.wrapping_add(index)).take(options.histories);
+    let mut runs = stream::iter(seeds).map(async |seed| twin.play(&history(seed)).await).buffer_unordered(options.jobs);
+    let mut report = TwinReport::new(options.first_seed);
+    while let Some(played) = runs.next().await {
+        let (tally, failure) = played?;
+        report.add(tally, failure);
+    }
+    let first = report.failures.iter_mut().find(|failure| !failure.differences.is_empty());
+    if let Some(failure) = first.filter(|_| options.replays_max > 0) {
+        let whole = history(failure.seed);
+        let recurs = async |numbers: &[usize]| {
+            let again = twin.play(&whole.only(numbers)).await;
+            again.is_ok_and(|(_, again)| again.is_some_and(|again| again.shares_a_difference_with(failure)))
+        };
+        let up_to_failure = whole.steps.iter().filter(|(number, _)| *number <= failure.step);
+        let (stages, others): (Vec<_>, Vec<_>) = up_to_failure.partition(|(_, step)| step.changes_stage());
+        let numbers = |steps: Vec<&(usize, _)>| steps.iter().map(|(number, _)| *number).collect();
+        let shrunk = shrink::shrink(numbers(stages), numbers(others), options.replays_max, recurs).await;
+        failure.replay = replay_command(&whole.only(&shrunk), options);
+    }
+    Ok(report)
+}
+
+/// The brokers' settings and the steps of the history with this seed, a line for each.
+///
+/// # Errors
+/// `testbench/configurations` can't be read.
+pub(crate) fn describe_history(seed: u64, quick: bool) -> Result<Vec<String>, Failure> {
+    let History { settings, steps, .. } = generate::generate_history(seed, &shapes()?, quick);
+    let lines = settings.lines.iter().map(|(key, value)| format!("{key}={value}"));
+    let head =
+        format!("from {}; access control: {}; racks: {}", settings.source, settings.is_secured, settings.has_racks);
+    Ok([head]
+        .into_iter()
+        .chain(lines)
+        .chain(steps.iter().map(|(number, step)| format!("{number:3} {step:?}")))
+        .collect())
+}
+
+struct Twin<'a> {
+    options: &'a TwinOptions,
+    shell: &'a Shell,
+    clients: Clients,
+}
+
+impl Twin<'_> {
+    async fn play(&self, history: &History) -> Result<(Tally, Option<FailedHistory>), Failure> {
+        let TwinOptions { program, quick, .. } = self.options;
+        let start = |name| Ok::<_, Failure>(Run::new(Lab::new(self.shell)?, name, program, *quick)?.quiet());
+        let runs = [start("reference")?, start("migrated")?];
+        let (mut tally, mut step) = (Tally::default(), 0);
+        let played = async {
+            let mut pair = Pair::start(&runs, &history.settings, &self.clients, &mut tally).await?;
+            for (number, next) in &history.steps {
+                step = *number;
+                pair.take_step(*number, next).await?;
+            }
+            Ok::<_, Stop>(())
+        };
+        let stop = played.await.err();
+        let (seed, seconds) = (history.seed, runs[0].seconds());
+        let Some(stop) = stop else {
+            self.shell.note(format_args!("seed {seed}: {} steps hold, in {seconds:.0} s", history.steps.len()));
+            return Ok((tally, None));
+        };
+        let keep = |(run, name): (&Run, &str)| run.keep_folder(&format!("twin-{seed}-{name}")).ok();
+        let logs = runs.iter().zip(["reference", "migrated"]).filter_map(keep).collect();
+        let failure = FailedHistory::new(history, step, stop, logs, replay_command(history, self.options));
+        failure.lines().iter().for_each(|line| self.shell.note(line));
+        Ok((tally, Some(failure)))
+    }
+}
+
+fn replay_command(history: &History, options: &TwinOptions) -> String {
+    let numbers: Vec<_> = history.steps.iter().map(|(number, _)| number.to_string()).collect();
+    let steps = if history.is_whole { String::new() } else { format!(" --steps {}", numbers.join(",")) };
+    format!("cargo xtask twin --seed {}{steps}{}", history.seed, if options.quick { " --quick" } else { "" })
+}

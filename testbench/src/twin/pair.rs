@@ -1,0 +1,414 @@
+//! Takes each step in both clusters, and compares them afterwards.
+//!
+//! Two clusters never place replicas alike. So leaders and ISRs are compared only for *assigned* topics, which were created
+//! with their replicas, and the messages of the others only until a fault has destroyed some.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use controller::failure::Failure;
+use futures::future::{join, try_join};
+use store_zk::client::ZkOp;
+use tokio::time::{Instant, sleep};
+
+use super::answers::{AnswerPair, Effect};
+use super::clients::{Clients, Survey};
+use super::difference::Difference;
+use super::explained::{Circumstances, explain};
+use super::history::{BROKERS, Fault, Incident, Stage, Step};
+use super::report::Tally;
+use super::request::{Client, PASSWORD, Request, User};
+use super::settings::BrokerSettings;
+use super::side::Side;
+use crate::harness::{REACTION_MAX, Run, eventually};
+use crate::kafka::PartitionSeen;
+
+/// How long the answers may differ, because one cluster is slower.
+const AGREE_WITHIN: Duration = Duration::from_secs(20);
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(300);
+
+/// The messages of incidents are numbered from here on, above those of requests.
+const FIRST_OWN_MESSAGE: u64 = 1_000_000;
+
+/// Why a history ends early.
+pub(super) enum Stop {
+    Differences(Vec<Difference>),
+    Failure(Failure),
+}
+
+impl From<Failure> for Stop {
+    fn from(failure: Failure) -> Self {
+        Self::Failure(failure)
+    }
+}
+
+pub(super) struct Pair<'a> {
+    reference: Side<'a>,
+    migrated: Side<'a>,
+    tally: &'a mut Tally,
+    is_secured: bool,
+    assigned: BTreeSet<String>,
+    /// The reference's partitions after the last step.
+    partitions: Vec<PartitionSeen>,
+    /// Subjects that an explained difference has changed in only one cluster. They are left alone from then on.
+    diverged: BTreeSet<String>,
+    /// Whether a fault has destroyed replicas, which differ between the clusters unless they were assigned.
+    has_lost_replicas: bool,
+    next_own_message: u64,
+}
+
+impl<'a> Pair<'a> {
+    /// Starts both clusters, and gives them users and the topic for offsets.
+    pub(super) async fn start(
+        [reference, migrated]: &'a [Run; 2],
+        settings: &BrokerSettings,
+        clients: &'a Clients,
+        tally: &'a mut Tally,
+    ) -> Result<Self, Stop> {
+        let (reference, migrated) =
+            try_join(Side::start(reference, settings, clients), Side::start(migrated, settings, clients)).await?;
+        let mut pair = Self {
+            reference,
+            migrated,
+            tally,
+            is_secured: settings.is_secured,
+            assigned: BTreeSet::new(),
+            partitions: Vec::new(),
+            diverged: BTreeSet::new(),
+            has_lost_replicas: false,
+            next_own_message: FIRST_OWN_MESSAGE,
+        };
+        for request in first_requests(settings.is_secured) {
+            try_join(pair.reference.require(&request), pair.migrated.require(&request)).await?;
+        }
+        pair.compare().await.map(|()| pair)
+    }
+
+    pub(super) async fn take_step(&mut self, number: usize, step: &Step) -> Result<(), Stop> {
+        self.note(format_args!("step {number} at {:?}: {step:?}", self.migrated.stage));
+        if matches!(step, Step::Begin(..) | Step::Incident(_) | Step::Trial | Step::RollBack) {
+            self.heal().await?;
+        }
+        let (group, kind) = step.kind();
+        if !self.applies(step) {
+            self.note("skipped");
+            self.tally.add("skipped", kind, 1);
+            return Ok(());
+        }
+        self.tally.add(group, kind, 1);
+        match step {
+            Step::Request(client, user, request) => self.send(*client, *user, request).await?,
+            Step::OldTool(request) => self.write_as_old_tool(request).await?,
+            Step::Begin(broker, fault) => self.begin_fault(*broker, *fault).await?,
+            Step::Heal => return self.heal().await,
+            Step::Incident(incident) => self.cause(*incident).await?,
+            Step::Advance => self.advance().await?,
+            Step::Trial => self.migrated.try_takeover().await?,
+            Step::RollBack => self.migrated.roll_back().await?,
+        }
+        self.compare().await
+    }
+
+    fn note(&self, what: impl std::fmt::Display) {
+        [&self.reference, &self.migrated].iter().for_each(|side| side.cluster.run.step(&what));
+    }
+
+    fn has_topic(&self, name: &str) -> bool {
+        self.partitions.iter().any(|it| it.topic == name)
+    }
+
+    fn assigned_partitions(&self) -> Vec<PartitionSeen> {
+        self.partitions.iter().filter(|it| self.assigned.contains(&it.topic)).cloned().collect()
+    }
+
+    /// Whether a step can be taken now, and must have the same result in both clusters.
+    fn applies(&self, step: &Step) -> bool {
+        let (stage, has_fault) = (self.migrated.stage, self.reference.fault.is_some());
+        match step {
+            Step::Request(_, _, request) | Step::OldTool(request) if self.diverged.contains(&request.subject()) => {
+                false
+            }
+            Step::Request(_, _, Request::AlterConfig { resource: "BROKER", name, .. }) => {
+                name.parse().map_or(true, |id| self.reference.present_brokers().contains(&id))
+            }
+            Step::Request(_, _, request)
+                if has_fault && request.transactional_id().is_some() && !self.has_topic("__transaction_state") =>
+            {
+                false
+            }
+            Step::Request(_, _, request) => match request.topic().filter(|topic| !self.assigned.contains(*topic)) {
+                Some(topic) if request.depends_on_placement() => !self.has_topic(topic),
+                Some(topic) if request.uses_messages() => {
+                    !(has_fault || self.has_lost_replicas && self.has_topic(topic))
+                }
+                _ => true,
+            },
+            Step::OldTool(request) => {
+                let exists = request.topic().is_some_and(|topic| self.assigned.contains(topic));
+                stage < Stage::Finalized && !has_fault && exists != matches!(request, Request::CreateTopic { .. })
+            }
+            Step::Incident(Incident::ForcedElection) => stage <= Stage::FIRST_RESTART,
+            Step::Incident(Incident::ExpiredSessions) => stage < Stage::DualWrite(BROKERS),
+            Step::Incident(Incident::ControllersCutOff(_)) => matches!(stage, Stage::DualWrite(_)),
+            Step::Heal => has_fault,
+            Step::Trial => stage == Stage::Prepared,
+            Step::RollBack => stage == Stage::TAKEN_OVER,
+            Step::Begin(..) | Step::Incident(_) | Step::Advance => true,
+        }
+    }
+
+    async fn send(&mut self, client: Client, user: User, request: &Request) -> Result<(), Stop> {
+        let sides = [&self.reference, &self.migrated];
+        let send =
+            async |side: usize| Ok::<_, Failure>(request.normalize(sides[side].send(client, user, request).await?));
+        let mut answers = AnswerPair::new(try_join(send(0), send(1)).await?.into());
+        while let Some(side) = answers.side_to_repeat(request) {
+            answers.note_repetition(side, send(side).await?);
+        }
+        self.note(format_args!("{answers:?}"));
+        self.tally.add("answers", answers.reference_code(), 1);
+        let (has_fault, is_ours) = (self.reference.fault.is_some(), self.migrated.stage >= Stage::TAKEN_OVER);
+        self.judge(answers.differences(&format!("{client:?}"), request, has_fault, is_ours), Some(request))?;
+        match answers.effect(request) {
+            Effect::InBoth => self.note_success(request),
+            Effect::InNeither => {}
+            Effect::Unequal => {
+                self.tally.add("compared", "subjects given up", 1);
+                self.diverged.insert(request.subject());
+                self.assigned.remove(request.topic().unwrap_or_default());
+            }
+        }
+        if let Some(id) = request.transactional_id().filter(|_| answers.had_transient_error()) {
+            self.diverged.insert(format!("transaction {id}"));
+        }
+        Ok(())
+    }
+
+    fn note_success(&mut self, request: &Request) {
+        match request {
+            Request::CreateTopic { topic, assignment, validate_only: false, .. } if !assignment.is_empty() => {
+                self.assigned.insert(topic.clone());
+            }
+            Request::AddPartitions { topic, assignment, .. } if assignment.is_empty() => {
+                self.assigned.remove(topic);
+            }
+            _ => {}
+        }
+    }
+
+    /// Counts the differences that are explained, and stops if there are others.
+    fn judge(&mut self, differences: Vec<Difference>, request: Option<&Request>) -> Result<(), Stop> {
+        let (explained, unexplained) = self.sort_out(differences, request);
+        explained.into_iter().for_each(|name| self.tally.add("explained differences", name, 1));
+        if unexplained.is_empty() { Ok(()) } else { Err(Stop::Differences(unexplained)) }
+    }
+
+    /// The names of the explanations that apply, and the differences that have none.
+    fn sort_out(
+        &self,
+        mut differences: Vec<Difference>,
+        request: Option<&Request>,
+    ) -> (BTreeSet<&'static str>, Vec<Difference>) {
+        let circumstances =
+            Circumstances { stage: self.migrated.stage, has_fault: self.reference.fault.is_some(), request };
+        let mut names = BTreeSet::new();
+        differences.retain(|it| !self.diverged.contains(it.subject()));
+        differences.retain(|it| explain(it, &circumstances).map(|name| names.insert(name)).is_none());
+        (names, differences)
+    }
+
+    /// Our controllers must name a request that they don't carry out. The operator then sends it through a broker.
+    async fn write_as_old_tool(&mut self, request: &Request) -> Result<(), Stop> {
+        let (_, ignored) =
+            try_join(self.reference.write_as_old_tool(request), self.migrated.write_as_old_tool(request)).await?;
+        self.note_success(request);
+        let Some(znode) = ignored.filter(|_| self.migrated.stage >= Stage::TAKEN_OVER) else { return Ok(()) };
+        let cluster = &self.migrated.cluster;
+        let is_named = async || cluster.operator.status().await["ignored_requests"].to_string().contains(&znode);
+        let result = if eventually(REACTION_MAX, is_named).await { "named by status" } else { "not named by status" };
+        cluster.zookeeper.write(vec![ZkOp::delete(znode, None)]).await?;
+        self.migrated.send(Client::Java, User::Anonymous, request).await?;
+        let difference = Difference::between("an old tool", "ZooKeeper: request", ["carried out", result]);
+        self.judge(difference.into_iter().collect(), Some(request))
+    }
+
+    async fn begin_fault(&mut self, broker: i32, fault: Fault) -> Result<(), Failure> {
+        let needs_zookeeper = matches!(fault, Fault::CutOffFromZooKeeper | Fault::CutOffOneWay);
+        let fault =
+            if needs_zookeeper && self.migrated.stage.runs_in_kraft_mode(broker) { Fault::Paused } else { fault };
+        self.has_lost_replicas |= matches!(fault, Fault::Emptied | Fault::FailedDisk);
+        let assigned = self.assigned_partitions();
+        let (reference, migrated) = (&mut self.reference, &mut self.migrated);
+        try_join(reference.begin_fault(broker, fault, &assigned), migrated.begin_fault(broker, fault, &assigned))
+            .await
+            .map(drop)
+    }
+
+    async fn heal(&mut self) -> Result<(), Stop> {
+        if self.reference.fault.is_none() {
+            return Ok(());
+        }
+        self.note("the fault is healed");
+        try_join(self.reference.heal(), self.migrated.heal()).await?;
+        self.compare().await
+    }
+
+    async fn cause(&mut self, incident: Incident) -> Result<(), Stop> {
+        let (stage, assigned) = (self.migrated.stage, self.assigned_partitions());
+        match incident {
+            Incident::PowerCut(broker) | Incident::UnseenPowerCut(broker) => {
+                let synced =
+                    (self.reference.note_synced(broker, &assigned)?, self.migrated.note_synced(broker, &assigned)?);
+                self.write_to(&assigned).await?;
+                let is_unseen = incident == Incident::UnseenPowerCut(broker);
+                let reference = self.reference.cut_power(broker, &assigned, synced.0, is_unseen);
+                try_join(reference, self.migrated.cut_power(broker, &assigned, synced.1, is_unseen)).await?;
+            }
+            Incident::NewController => {
+                let deleted = try_join(self.reference.replace_controller(), self.migrated.replace_controller()).await?;
+                let answers =
+                    <[bool; 2]>::from(deleted).map(|is_deleted| if is_deleted { "deleted" } else { "refused" });
+                let difference = Difference::between("the operator", "ZooKeeper: delete /controller", answers);
+                self.judge(difference.filter(|_| stage < Stage::Finalized).into_iter().collect(), None)?;
+            }
+            Incident::ForcedElection => {
+                try_join(self.reference.force_election(), self.migrated.force_election()).await?;
+                if stage >= Stage::TAKEN_OVER {
+                    // The new controller takes a broker in KRaft mode for dead, so two replicas must be left.
+                    self.write_to(&assigned.into_iter().filter(|it| it.replicas.len() == 3).collect::<Vec<_>>())
+                        .await?;
+                    self.migrated.start_controller(&["--overrule-zk-governed"]).await?;
+                    self.elect_preferred_leaders().await?;
+                }
+            }
+            Incident::ExpiredSessions => {
+                let first = (0..BROKERS).find(|id| !stage.runs_in_kraft_mode(*id)).unwrap_or(BROKERS);
+                try_join(self.reference.expire_sessions(first), self.migrated.expire_sessions(first)).await?;
+                self.elect_preferred_leaders().await?;
+            }
+            Incident::ControllersCutOff(broker) => {
+                let reference = self.reference.restart_while_controllers_are_cut_off(broker);
+                try_join(reference, self.migrated.restart_while_controllers_are_cut_off(broker)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes a message to each of these partitions.
+    async fn write_to(&mut self, partitions: &[PartitionSeen]) -> Result<(), Stop> {
+        for PartitionSeen { topic, partition, .. } in partitions {
+            self.next_own_message += 1;
+            let (topic, partition, messages) = (topic.clone(), *partition, vec![self.next_own_message]);
+            let request = Request::Produce { topic, partition, messages, transactional_id: None, abort: false };
+            self.send(Client::Java, User::Anonymous, &request).await?;
+        }
+        Ok(())
+    }
+
+    async fn advance(&mut self) -> Result<(), Stop> {
+        if !self.migrated.advance().await? {
+            self.tally.add("operator", "refusals during a fault", 1);
+            self.heal().await?;
+            self.migrated.advance().await?;
+        }
+        let Stage::DualWrite(moved @ 1..) = self.migrated.stage else { return Ok(()) };
+        if self.reference.fault.is_none() {
+            return self.elect_preferred_leaders().await;
+        }
+        // Not every preferred leader can be elected, so only the same restart leads to the same leaders.
+        self.reference.broker(moved - 1).stop().await?;
+        Ok(self.reference.start_broker(moved - 1).await?)
+    }
+
+    /// Gives both clusters the same leaders again, after something that has moved them in only one, or by chance.
+    async fn elect_preferred_leaders(&mut self) -> Result<(), Stop> {
+        for (side, partitions) in [&self.reference, &self.migrated].into_iter().zip(self.settle().await?) {
+            for it in partitions
+                .into_iter()
+                .filter(|it| self.assigned.contains(&it.topic) && it.leader.as_ref() != it.replicas.first())
+            {
+                side.require(&Request::ElectLeader { topic: it.topic, partition: it.partition, unclean: false })
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn settle(&self) -> Result<[Vec<PartitionSeen>; 2], Stop> {
+        match join(self.reference.settle(&self.diverged), self.migrated.settle(&self.diverged)).await {
+            (Ok(reference), Ok(migrated)) => Ok([reference, migrated]),
+            (Err(reason), _) => {
+                Err(Failure::failed("the cluster on ZooKeeper does not come to rest").why(reason).into())
+            }
+            (_, Err(reason)) => Err(Stop::Differences(
+                Difference::between("the twin", "cluster: state", ["at rest", &reason]).into_iter().collect(),
+            )),
+        }
+    }
+
+    /// Asks both clusters everything, until they agree.
+    async fn compare(&mut self) -> Result<(), Stop> {
+        let mut deadline = None;
+        loop {
+            [self.partitions, _] = self.settle().await?;
+            let deadline = *deadline.get_or_insert_with(|| Instant::now() + AGREE_WITHIN);
+            // One is asked at the listener for clients, the other at the listener between brokers.
+            let user = if self.is_secured { User::Admin } else { User::Anonymous };
+            let (java, librdkafka) =
+                try_join(self.survey(Client::Java, user), self.survey(Client::Librdkafka, User::Anonymous)).await?;
+            let differences = [java.1, librdkafka.1].concat();
+            if self.sort_out(differences.clone(), None).1.is_empty() || Instant::now() > deadline {
+                self.tally.add("compared", "answers", java.0 + librdkafka.0);
+                let existing: BTreeSet<_> = self.partitions.iter().map(|it| &it.topic).collect();
+                self.assigned.retain(|topic| existing.contains(topic));
+                return self.judge(differences, None);
+            }
+            sleep(ASK_AGAIN_AFTER).await;
+        }
+    }
+
+    /// Returns the number of the reference's answers, and the differences.
+    async fn survey(&self, client: Client, user: User) -> Result<(u64, Vec<Difference>), Failure> {
+        let are_all_readable = self.reference.fault.is_none() && !self.has_lost_replicas;
+        let topics = self.partitions.iter().map(|it| &it.topic).filter(|topic| !topic.starts_with("__"));
+        let readable = topics.filter(|topic| are_all_readable || self.assigned.contains(*topic)).cloned().collect();
+        let survey = Survey { assigned: self.assigned.clone(), readable, brokers: self.reference.present_brokers() };
+        let ask = async |side: &Side<'_>| side.clients.survey(client, &side.bootstrap(user), user, &survey).await;
+        let (reference, migrated) = try_join(ask(&self.reference), ask(&self.migrated)).await?;
+        let mut differences = Difference::all_between(&format!("{client:?}"), [&reference, &migrated]);
+        // A topic shows what it inherits from the broker that happens to answer.
+        let is_inherited = |answer: &String| answer.ends_with(" from DYNAMIC_BROKER_CONFIG");
+        differences
+            .retain(|it| it.subject() == "brokers" || !(is_inherited(&it.reference) || is_inherited(&it.migrated)));
+        Ok((reference.len() as u64, differences))
+    }
+}
+
+/// What both clusters get before a history begins.
+fn first_requests(is_secured: bool) -> Vec<Request> {
+    // It makes the brokers create the topic for offsets, which they can't do while one of them is down.
+    let mut requests = vec![
+        Request::creation("first", vec![vec![0, 1, 2]]),
+        Request::AlterOffset { group: "first", topic: "first".to_owned(), partition: 0, offset: Some(0) },
+    ];
+    if is_secured {
+        let password = |user| Request::AlterPassword {
+            user,
+            mechanism: "SCRAM_SHA_256",
+            iterations: 4096,
+            password: Some(PASSWORD),
+        };
+        requests.extend(["admin", "alice", "bob"].map(password));
+        let everything = [("TOPIC", "*"), ("GROUP", "*"), ("TRANSACTIONAL_ID", "*")];
+        requests.extend(everything.map(|(resource, name)| Request::AlterAcl {
+            remove: false,
+            resource,
+            name: name.to_owned(),
+            pattern: "LITERAL",
+            principal: "User:alice",
+            operation: "ALL",
+            permission: "ALLOW",
+        }));
+    }
+    requests
+}

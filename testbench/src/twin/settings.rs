@@ -1,0 +1,92 @@
+//! The brokers' files: what one of `testbench/configurations` says about behaviour, and settings that a controller acts on.
+
+use crate::interop::Shape;
+use crate::kafka::Properties;
+use crate::seed::Random;
+
+/// How the settings begin that are taken from a configuration. The others name addresses, files and classes.
+const TAKEN: [&str; 14] = [
+    "auto.create.",
+    "compression.",
+    "default.replication.",
+    "delete.topic.",
+    "log.cleanup.",
+    "log.message.",
+    "log.retention.",
+    "log.roll.",
+    "log.segment.",
+    "message.max.",
+    "min.insync.",
+    "num.partitions",
+    "offset.metadata.",
+    "unclean.leader.",
+];
+
+/// Settings that a controller acts on, each with the percentage of histories that have it.
+const DRAWN: [(&str, &str, u32); 8] = [
+    ("auto.create.topics.enable", "false", 20),
+    ("default.replication.factor", "2", 25),
+    ("default.replication.factor", "3", 35),
+    ("delete.topic.enable", "false", 15),
+    ("log.retention.hours", "72", 20),
+    ("min.insync.replicas", "2", 40),
+    ("num.partitions", "2", 40),
+    ("unclean.leader.election.enable", "true", 20),
+];
+
+/// What every broker has: small internal topics, and short waits.
+const FIXED: [(&str, &str); 11] = [
+    ("offsets.topic.num.partitions", "2"),
+    ("offsets.topic.replication.factor", "3"),
+    ("transaction.state.log.num.partitions", "2"),
+    ("transaction.state.log.replication.factor", "3"),
+    ("group.initial.rebalance.delay.ms", "0"),
+    ("zookeeper.session.timeout.ms", "9000"),
+    ("broker.heartbeat.interval.ms", "500"),
+    ("replica.fetch.backoff.ms", "200"),
+    ("controlled.shutdown.retry.backoff.ms", "500"),
+    // A broker notices a failed disk when it writes this checkpoint.
+    ("replica.high.watermark.checkpoint.interval.ms", "1500"),
+    // It acts at times of its own, so no two clusters would agree.
+    ("auto.leader.rebalance.enable", "false"),
+];
+
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct BrokerSettings {
+    /// The name of the configuration.
+    pub(super) source: String,
+    pub(super) lines: Properties,
+    /// Whether the cluster has access control, tokens, and a listener for clients with SCRAM.
+    pub(super) is_secured: bool,
+    pub(super) has_racks: bool,
+}
+
+impl BrokerSettings {
+    pub(super) fn draw(seed: u64, shapes: &[Shape]) -> Self {
+        let mut random = Random::of(seed, "settings", 0);
+        let mut files: Vec<_> = shapes.iter().filter_map(|shape| Some((&shape.name, taken_from(shape)?))).collect();
+        random.shuffle(&mut files);
+        let (source, mut lines) = files.pop().map(|(name, lines)| (name.clone(), lines)).unwrap_or_default();
+        let drawn =
+            DRAWN.into_iter().filter(|(.., percent)| random.percent(*percent)).map(|(key, value, _)| (key, value));
+        drawn.chain(FIXED).for_each(|(key, value)| lines.set(key, value));
+        Self { source, lines, is_secured: random.percent(60), has_racks: random.percent(30) }
+    }
+
+    pub(super) fn deletes_topics(&self) -> bool {
+        self.lines.get("delete.topic.enable") != Some("false")
+    }
+
+    pub(super) fn creates_topics(&self) -> bool {
+        self.lines.get("auto.create.topics.enable") != Some("false")
+    }
+}
+
+/// `None` if the configuration has no such settings.
+fn taken_from(shape: &Shape) -> Option<Properties> {
+    let all = shape.settings()?;
+    let taken = all.iter().filter(|(key, _)| TAKEN.iter().any(|start| key.starts_with(start)));
+    let lines = taken.fold(Properties::new(), |lines, (key, value)| lines.with(key, value));
+    let has_any = lines.keys().next().is_some();
+    has_any.then_some(lines)
+}

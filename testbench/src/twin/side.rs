@@ -1,0 +1,177 @@
+//! One of the two clusters.
+
+use std::collections::BTreeSet;
+
+use controller::failure::Failure;
+
+use super::broker_view::read_settings;
+use super::clients::Clients;
+use super::faults::ActiveFault;
+use super::history::{BROKERS, Stage};
+use super::request::{Client, Request, User};
+use super::settings::BrokerSettings;
+use crate::harness::{Broker, Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, eventually};
+use crate::interop::lab::port;
+use crate::kafka::{KafkaServer, PartitionSeen};
+
+/// The lines of a cluster with access control. Brokers hide most of them, so the controllers' file has them from the start.
+const SECURED: [(&str, &str); 4] = [
+    ("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer"),
+    ("super.users", "User:ANONYMOUS;User:admin"),
+    ("delegation.token.secret.key", "not-a-secret"),
+    ("sasl.enabled.mechanisms", "SCRAM-SHA-256"),
+];
+const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,CLIENT:SASL_PLAINTEXT";
+const SCRAM: (&str, &str) = (
+    "listener.name.client.scram-sha-256.sasl.jaas.config",
+    "org.apache.kafka.common.security.scram.ScramLoginModule required;",
+);
+
+pub(super) struct Side<'a> {
+    pub(super) cluster: Cluster<'a>,
+    pub(super) clients: &'a Clients,
+    /// Always [`Stage::ZooKeeper`] for the reference.
+    pub(super) stage: Stage,
+    pub(super) fault: Option<ActiveFault>,
+    /// The controllers' flags for a cluster with a listener for clients.
+    pub(super) controller_flags: Vec<String>,
+    pub(super) kafka_controller: Option<KafkaServer>,
+    /// The brokers' addresses at that listener.
+    client_addresses: Vec<String>,
+}
+
+impl<'a> Side<'a> {
+    pub(super) async fn start(run: &'a Run, settings: &BrokerSettings, clients: &'a Clients) -> Result<Self, Failure> {
+        let setup = Setup::brokers(BROKERS).log_dirs(2).controller_setting("broker.session.timeout.ms", "6000");
+        let mut setup = settings.lines.iter().fold(setup, |setup, (key, value)| setup.broker_setting(key, value));
+        if settings.is_secured {
+            setup = SECURED.iter().fold(setup, |setup, (key, value)| setup.setting(key, value));
+            setup = setup.broker_setting("listener.security.protocol.map", PROTOCOLS).broker_setting(SCRAM.0, SCRAM.1);
+            setup = setup
+                .controller_setting("listener.security.protocol.map", &format!("{PROTOCOLS},CONTROLLER:PLAINTEXT"));
+        }
+        let mut cluster = Cluster::prepare(run, setup).await?;
+        let (mut client_addresses, mut controller_flags) = (Vec::new(), Vec::new());
+        for broker in &mut cluster.brokers {
+            if settings.has_racks {
+                broker.settings.set("broker.rack", format!("rack-{}", broker.id));
+            }
+            if settings.is_secured {
+                let address = format!("127.0.0.1:{}", port()?);
+                broker.settings.set("listeners", format!("PLAINTEXT://{},CLIENT://{address}", broker.address));
+                client_addresses.push(address);
+            }
+        }
+        if settings.is_secured {
+            let listener = format!("CLIENT={FIRST_CONTROLLER}@localhost:{}", port()?);
+            let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
+            controller_flags = vec!["--client-listener".to_owned(), listener, "--broker-config".to_owned(), file];
+        }
+        cluster.start_brokers().await?;
+        let stage = Stage::ZooKeeper;
+        Ok(Self { cluster, clients, stage, fault: None, controller_flags, kafka_controller: None, client_addresses })
+    }
+
+    pub(super) fn broker(&mut self, id: i32) -> &mut Broker {
+        &mut self.cluster.brokers[id.cast_unsigned() as usize]
+    }
+
+    /// Starts a broker in the mode that it has at this stage, without waiting for it.
+    pub(super) fn launch_broker(&mut self, id: i32) -> Result<(), Failure> {
+        if self.stage.runs_in_kraft_mode(id) {
+            self.broker(id).launch_in_kraft_mode()
+        } else {
+            self.broker(id).launch()
+        }
+    }
+
+    pub(super) async fn start_broker(&mut self, id: i32) -> Result<(), Failure> {
+        self.launch_broker(id)?;
+        self.broker(id).wait_until_started().await
+    }
+
+    /// The brokers that clients are to see.
+    pub(super) fn present_brokers(&self) -> Vec<i32> {
+        (0..BROKERS).filter(|id| self.fault.as_ref().is_none_or(|fault| !fault.hides(*id))).collect()
+    }
+
+    pub(super) fn bootstrap(&self, user: User) -> String {
+        let address = |id: i32| match (user, id.cast_unsigned() as usize) {
+            (User::Anonymous, index) => self.cluster.brokers[index].address.clone(),
+            (_, index) => self.client_addresses[index].clone(),
+        };
+        self.present_brokers().into_iter().map(address).collect::<Vec<_>>().join(",")
+    }
+
+    pub(super) async fn send(&self, client: Client, user: User, request: &Request) -> Result<String, Failure> {
+        self.clients.send(client, &self.bootstrap(user), user, request).await
+    }
+
+    /// Sends a request of the twin's own, and repeats it until it succeeds or was not needed.
+    pub(super) async fn require(&self, request: &Request) -> Result<(), Failure> {
+        let mut answer = Ok(String::new());
+        let has_succeeded = eventually(REACTION_MAX, async || {
+            answer = self.send(Client::Java, User::Anonymous, request).await;
+            answer.as_ref().is_ok_and(|it| it.starts_with("OK") || it == "ELECTION_NOT_NEEDED")
+        });
+        match has_succeeded.await {
+            true => Ok(()),
+            false => Err(Failure::failed(format!("{request:?} fails at the stage {:?}", self.stage)).why(answer?)),
+        }
+    }
+
+    /// Waits until the cluster has reacted to everything and its brokers agree, and returns its partitions, except for those of the `ignored`
+    /// subjects.
+    ///
+    /// # Errors
+    /// What still has not happened.
+    pub(super) async fn settle(&self, ignored: &BTreeSet<String>) -> Result<Vec<PartitionSeen>, String> {
+        let mut settled = Ok(Vec::new());
+        eventually(REACTION_MAX, async || {
+            settled = self.settled_partitions(ignored).await;
+            settled.is_ok()
+        })
+        .await;
+        settled
+    }
+
+    async fn settled_partitions(&self, ignored: &BTreeSet<String>) -> Result<Vec<PartitionSeen>, String> {
+        let (present, mut agreed, mut agreed_settings) = (self.present_brokers(), None, None);
+        for id in &present {
+            let mut seen = self.cluster.client.metadata(*id).await?;
+            if !seen.brokers.keys().filter(|id| **id < FIRST_CONTROLLER).eq(&present) || seen.controller.is_none() {
+                return Err(format!(
+                    "broker {id} knows the brokers {:?}, and the controller {:?}",
+                    seen.brokers.keys(),
+                    seen.controller
+                ));
+            }
+            seen.partitions.retain(|it| !ignored.contains(&format!("topic {}", it.topic)));
+            seen.partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+            seen.partitions.iter_mut().for_each(|it| it.isr.sort_unstable());
+            if let Some(unsettled) = seen.partitions.iter().find(|it| !self.is_settled(it)) {
+                return Err(format!("broker {id} shows {unsettled}"));
+            }
+            if *agreed.get_or_insert_with(|| seen.partitions.clone()) != seen.partitions {
+                return Err(format!("broker {id} shows other partitions than the one before it"));
+            }
+            let topics = seen.partitions.iter().map(|it| &it.topic).collect();
+            let settings = read_settings(self.cluster.client.connect(*id).await?, &topics).await?;
+            if let Some(line) =
+                agreed_settings.get_or_insert_with(|| settings.clone()).symmetric_difference(&settings).next()
+            {
+                return Err(format!("broker {id} and the one before it disagree whether {line}"));
+            }
+        }
+        Ok(agreed.unwrap_or_default())
+    }
+
+    /// Whether exactly the replicas that work are in sync, or the partition has no leader for a reason.
+    fn is_settled(&self, partition: &PartitionSeen) -> bool {
+        let works = |id: &i32| self.fault.as_ref().is_none_or(|fault| !fault.affects(*id, partition));
+        match partition.leader {
+            Some(_) => partition.replicas.iter().all(|id| works(id) == partition.isr.contains(id)),
+            None => self.fault.is_some() && !partition.isr.iter().any(works),
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! The operator of the migrated cluster, who types the verbs and follows their advice.
+
+use controller::failure::Failure;
+
+use super::history::Stage;
+use super::side::Side;
+use crate::harness::until;
+use crate::interop::lab::failed;
+
+impl Side<'_> {
+    /// Goes on to the next stage. Returns `false` if the program refuses while a broker has a fault.
+    pub(super) async fn advance(&mut self) -> Result<bool, Failure> {
+        let faulty = self.fault.as_ref().map(|fault| fault.broker);
+        match self.stage {
+            Stage::ZooKeeper => self.prepare_controllers().await?,
+            Stage::Prepared if faulty.is_some() && !self.permits(&["go", "--dry-run"]).await? => return Ok(false),
+            Stage::Prepared => drop(self.cluster.operator.require(&["go"]).await?),
+            Stage::DualWrite(id) if self.stage.next() != Stage::Finalized => {
+                let (index, flags) = (id.cast_unsigned() as usize, ["--despite-partitions"]);
+                if faulty.is_some() && (faulty == Some(id) || !self.cluster.next(index, &[]).await?.succeeded()) {
+                    return Ok(false);
+                }
+                // Topics with a single replica can't be written during the restart.
+                self.cluster.move_to_kraft_mode(index, &flags[..usize::from(faulty.is_none())]).await?;
+            }
+            Stage::DualWrite(_) if faulty.is_some() && !self.permits(&["finalize", "--dry-run"]).await? => {
+                return Ok(false);
+            }
+            Stage::DualWrite(_) => drop(self.cluster.operator.require(&["finalize", "--yes"]).await?),
+            Stage::Finalized | Stage::HandedOver if faulty.is_some() => return Ok(false),
+            Stage::Finalized => self.kafka_controller = Some(self.cluster.hand_over().await?),
+            Stage::HandedOver => self.cluster.raise_metadata_version().await?,
+            Stage::Upgraded => {}
+        }
+        self.stage = self.stage.next();
+        Ok(true)
+    }
+
+    async fn permits(&self, dry_run: &[&str]) -> Result<bool, Failure> {
+        Ok(self.cluster.operator.run(dry_run).await?.succeeded())
+    }
+
+    /// Starts the controllers with a file that has only what `preflight` says to add.
+    async fn prepare_controllers(&mut self) -> Result<(), Failure> {
+        let file = self.cluster.controllers.file();
+        self.cluster.controllers.settings.write(&file).map_err(Failure::unwritten(&file))?;
+        let file = file.display().to_string();
+        let preflight = self.cluster.operator.run(&["preflight", "--zookeeper-config", &file]).await?;
+        for (key, value) in advised_lines(&preflight.text) {
+            self.cluster.controllers.settings.set(key, value);
+        }
+        self.start_controller(&[]).await
+    }
+
+    pub(super) fn kill_controller(&mut self) {
+        self.cluster.controllers.kill();
+        self.kafka_controller.iter_mut().for_each(crate::kafka::KafkaServer::kill);
+    }
+
+    /// Starts the controller of this stage, ours with these additional flags, and waits until it works.
+    pub(super) async fn start_controller(&mut self, flags: &[&str]) -> Result<(), Failure> {
+        if let Some(controller) = &mut self.kafka_controller {
+            return controller.restart().await.map_err(failed("Kafka's controller does not start again"));
+        }
+        let flags: Vec<_> = self.controller_flags.iter().map(String::as_str).chain(flags.iter().copied()).collect();
+        self.cluster.start_controllers_with(&flags).await?;
+        match self.stage {
+            Stage::DualWrite(_) => until("dual-write runs", async || self.cluster.dual_writes().await).await,
+            _ => Ok(()),
+        }
+    }
+
+    /// A trial ends with the end of the controllers.
+    pub(super) async fn try_takeover(&mut self) -> Result<(), Failure> {
+        self.cluster.operator.require(&["go", "--trial", "2"]).await?;
+        self.wait_until_controllers_have_ended().await?;
+        self.start_controller(&[]).await
+    }
+
+    async fn wait_until_controllers_have_ended(&self) -> Result<(), Failure> {
+        until("the controllers have ended", async || !self.cluster.controllers.exit_codes().is_empty()).await
+    }
+
+    pub(super) async fn roll_back(&mut self) -> Result<(), Failure> {
+        self.cluster.operator.require(&["rollback"]).await?;
+        self.stage = Stage::ZooKeeper;
+        self.wait_until_controllers_have_ended().await?;
+        self.wait_until_a_broker_is_controller().await
+    }
+}
+
+/// The settings that an output says to add: each on a line of its own, after the advice.
+fn advised_lines(output: &str) -> impl Iterator<Item = (&str, &str)> {
+    let lines = output
+        .split("add at the end:\n")
+        .skip(1)
+        .flat_map(|advice| advice.lines().map_while(|it| it.trim().split_once('=')));
+    lines.filter(|(key, _)| !key.contains(' '))
+}

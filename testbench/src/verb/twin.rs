@@ -1,0 +1,65 @@
+//! `cargo xtask twin`: compares a cluster that is migrated with one that stays on ZooKeeper.
+
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+
+use controller::failure::Failure;
+use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, fields_of};
+
+use crate::twin::{self, TwinOptions};
+
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// The seed of the first history; by default a random one
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// How many histories to run, with consecutive seeds
+    #[arg(long, value_name = "N", default_value = "1")]
+    histories: NonZeroUsize,
+    /// How many histories run at the same time
+    #[arg(long, value_name = "N", default_value = "2")]
+    jobs: NonZeroUsize,
+    /// Run only these steps of the history, as a failure prints them
+    #[arg(long, value_name = "N,..", value_delimiter = ',', requires = "seed", conflicts_with = "histories")]
+    steps: Vec<usize>,
+    /// How often the first history with a difference is replayed with fewer steps, to find those that matter
+    #[arg(long, value_name = "N", default_value = "8")]
+    shrink: usize,
+    /// Short histories, which stay with Kafka 3.9 and end with `finalize`
+    #[arg(long)]
+    quick: bool,
+    /// Print the brokers' settings and the numbered steps of the history, and run nothing
+    #[arg(long, requires = "seed", conflicts_with_all = ["histories", "steps"])]
+    list: bool,
+    /// The build of zk2kraft to test; by default the one in this program
+    #[arg(long, value_name = "PATH")]
+    program: Option<PathBuf>,
+}
+
+pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+    let Args { seed, histories, jobs, steps, shrink, quick, list, program } = args;
+    if let Some(seed) = seed.filter(|_| list) {
+        let lines = twin::describe_history(seed, quick)?;
+        return Ok(lines.iter().fold(Outcome::done(), Outcome::say).field("lines", lines));
+    }
+    if let Some(program) = program.as_ref().filter(|program| !program.is_file()) {
+        return Err(Failure::usage(format!("{} is not a file", program.display()))
+            .next("give --program the path of a build of zk2kraft"));
+    }
+    let random = || getrandom::u32().map_err(|error| Failure::failed("there is no random seed").why(error.to_string()));
+    let options = TwinOptions {
+        first_seed: seed.map_or_else(|| random().map(u64::from), Ok)?,
+        histories: histories.get(),
+        jobs: jobs.get(),
+        steps: Some(steps).filter(|steps| !steps.is_empty()),
+        replays_max: shrink,
+        quick,
+        program: program.map_or_else(crate::own::program, Ok)?,
+    };
+    let report = Interrupt::listen()?.unless_requested(twin::run(&options, shell)).await?;
+    if report.failures.is_empty() {
+        return Ok(report.summary().into_iter().fold(Outcome::done(), Outcome::say).fields(fields_of(&report)));
+    }
+    let failure = Failure::failed(format!("{} of {} histories have failed", report.failures.len(), report.histories));
+    Err(failure.whys(report.summary()).fields(fields_of(&report)))
+}
