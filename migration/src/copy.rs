@@ -143,7 +143,7 @@ fn unwritable(record: &'static str) -> impl FnOnce(EncodeError) -> Error {
     }
 }
 
-fn is_transaction_record(record: &MetadataRecord) -> bool {
+pub(crate) fn is_transaction_record(record: &MetadataRecord) -> bool {
     matches!(record, MetadataRecord::BeginTransaction(_) | MetadataRecord::EndTransaction(_))
 }
 

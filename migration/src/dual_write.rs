@@ -14,12 +14,13 @@ use futures::FutureExt as _;
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position};
 use metadata_core::image::{ImageLoader, MetadataDelta, MetadataImage};
-use metadata_core::log::{Append, Gathered, LogBatch, MetadataLog};
+use metadata_core::log::{Append, Gathered, LogBatch, MetadataLog, in_transaction};
 use metadata_core::projection::Projection;
 use metadata_core::record::{VersionedRecord, ZkMigrationState};
 use metadata_core::store::{MetadataBatch, Receipt, StoreWriter, Txn};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::copy::is_transaction_record;
 use crate::finalization::{Blocker, DIFFERENCES_NAMED, Finalization, blockers_in_store};
 use crate::first_configs::{Disclosure, FirstConfigs};
 use crate::shared;
@@ -402,6 +403,10 @@ impl DualWriter {
         guard: &Guard,
         epoch: KRaftLeaderEpoch,
     ) -> Result<std::result::Result<Position, Vec<Blocker>>> {
+        // Kafka's controllers remove users without a transaction. A broker must not read that together with the copy.
+        let boundary =
+            |image: &MetadataImage| if image.scram().is_empty() { Vec::new() } else { in_transaction(Vec::new()) };
+        append_at_the_end(&*self.log, epoch, boundary).await?;
         let growing = Err(vec![Blocker::LogKeepsGrowing { attempts: APPEND_ATTEMPTS_MAX }]);
         for _ in 0..APPEND_ATTEMPTS_MAX {
             self.catch_up().await?;
@@ -538,7 +543,7 @@ impl DualWriter {
                 merged.extend(self.cut());
             }
             replay(&mut self.loader, &batch)?;
-            self.records.extend(batch.records.iter().cloned());
+            self.records.extend(batch.records.iter().filter(|it| !is_transaction_record(&it.record)).cloned());
             let cut_here = match self.batch_end {
                 Some(end) => batch.end_offset >= end,
                 None => index + 1 == count || self.records.len() >= RECORDS_PER_BATCH,

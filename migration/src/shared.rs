@@ -10,8 +10,10 @@ use std::collections::BTreeSet;
 
 use metadata_core::id::{NodeId, TopicId};
 use metadata_core::image::{ConfigResourceType, MetadataDelta, MetadataImage};
-use metadata_core::log::Gathered;
+use metadata_core::log::{Gathered, isolate_credentials};
 use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord, VersionedRecord};
+
+use crate::copy::is_transaction_record;
 
 /// What others have written, however much it is, divided into appends that a log accepts. A topic stays together with
 /// its configs and partitions: if the leader died in between, it would be incomplete.
@@ -40,7 +42,7 @@ pub(crate) fn appends(written: Vec<VersionedRecord>) -> Vec<Vec<VersionedRecord>
     }
     let rest = gathered.take();
     appends.extend(Some(rest).filter(|rest| !rest.is_empty()));
-    appends
+    appends.into_iter().map(isolate_credentials).collect()
 }
 
 /// The topics that these records create.
@@ -95,6 +97,10 @@ pub(crate) fn fitting(written: &[VersionedRecord], image: &MetadataImage) -> Vec
     let (new, refused) = (topics(false), topics(true));
     for written in written {
         let record = match &written.record {
+            record if is_transaction_record(record) => {
+                fitting.push(written.clone());
+                continue;
+            }
             MetadataRecord::Topic(topic) if is_known(topic) => continue,
             MetadataRecord::Partition(partition) => {
                 // If a topic has more partitions than fit into one append, the log already has the first of them.
@@ -263,5 +269,16 @@ mod tests {
             let fitting = fitting(&[topic(2, "new"), made.clone()], &image());
             assert_eq!(fitting, [topic(2, "new"), expected], "{made:?}");
         }
+    }
+
+    #[test]
+    fn a_password_that_a_broker_has_removed_reaches_the_log_in_a_transaction() {
+        let removal = metadata_core::record::RemoveUserScramCredentialRecord::default();
+        let appends = appends(vec![VersionedRecord::new(removal, 0)]);
+        let names: Vec<_> = fitting(&appends[0], &MetadataImage::empty()).iter().map(|it| it.record.name()).collect();
+        assert_eq!(
+            names,
+            ["BEGIN_TRANSACTION_RECORD", "REMOVE_USER_SCRAM_CREDENTIAL_RECORD", "END_TRANSACTION_RECORD"]
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! Divides lists of any length into appends that a log accepts.
 
 use super::RECORDS_PER_BATCH_MAX;
+use super::credentials::{CredentialChange, TRANSACTION_RECORDS, isolate_credentials};
 use crate::codec::EncodeError;
 use crate::error::{Error, ErrorKind};
 use crate::record::VersionedRecord;
@@ -16,18 +17,22 @@ pub const BYTES_PER_APPEND: usize = 2 << 20;
 /// (`KafkaRaftClient.MAX_BATCH_SIZE_BYTES`), less what a batch contains beside its records.
 const BYTES_TOGETHER_MAX: usize = 7 << 20;
 
-/// Gathers records into appends, none of which exceeds the log's limits in number or bytes.
+/// Gathers records into appends, none of which exceeds the log's limits in number or bytes, or both sets and removes
+/// SCRAM credentials.
 #[derive(Debug, Default)]
 pub struct Gathered {
     records: Vec<VersionedRecord>,
     bytes: usize,
     /// How many records, and how many bytes, come before the group that the last record belongs to.
     before: (usize, usize),
+    /// The last change of a credential, and how many records there are up to it.
+    credentials: Option<(CredentialChange, usize)>,
     scratch: Vec<u8>,
 }
 
 impl Gathered {
-    /// Records that were decided on together, in as few appends as possible; none if there are no records.
+    /// Records that were decided on together, in as few appends as possible; none if there are no records. Those with SCRAM
+    /// credentials are transactions: see [`isolate_credentials`].
     ///
     /// # Errors
     /// `Invalid`: one of them can't be written into any log.
@@ -42,7 +47,7 @@ impl Gathered {
             appends.extend(full);
         }
         appends.extend(Some(gathered.take()).filter(|rest| !rest.is_empty()));
-        Ok(appends)
+        Ok(appends.into_iter().map(isolate_credentials).collect())
     }
 
     /// Adds a record. Records that no longer fit into the same append are returned, to be appended first.
@@ -60,15 +65,20 @@ impl Gathered {
             self.before = (self.records.len(), self.bytes);
         }
         let is_beyond = |records_max, bytes_max| self.records.len() >= records_max || self.bytes + bytes > bytes_max;
-        let full = if self.before.0 > 0 && is_beyond(RECORDS_PER_APPEND, BYTES_PER_APPEND) {
+        let (change, earlier) = (CredentialChange::of(&record), self.credentials.map(|(earlier, _)| earlier));
+        let reserved = if change.or(earlier).is_some() { TRANSACTION_RECORDS } else { 0 };
+        let full = if change.zip(earlier).is_some_and(|(change, earlier)| change != earlier) {
+            Some(self.take())
+        } else if self.before.0 > 0 && is_beyond(RECORDS_PER_APPEND, BYTES_PER_APPEND) {
             Some(self.take_first(self.before))
-        } else if !self.records.is_empty() && is_beyond(RECORDS_PER_BATCH_MAX, BYTES_TOGETHER_MAX) {
+        } else if !self.records.is_empty() && is_beyond(RECORDS_PER_BATCH_MAX - reserved, BYTES_TOGETHER_MAX) {
             Some(self.take())
         } else {
             None
         };
         self.bytes += bytes;
         self.records.push(record);
+        self.credentials = change.map(|change| (change, self.records.len())).or(self.credentials);
         Ok(full)
     }
 
@@ -81,6 +91,8 @@ impl Gathered {
         let rest = self.records.split_off(records.min(self.records.len()));
         self.bytes -= bytes;
         self.before = (0, 0);
+        self.credentials =
+            self.credentials.filter(|(_, up_to)| *up_to > records).map(|(change, up_to)| (change, up_to - records));
         std::mem::replace(&mut self.records, rest)
     }
 }
@@ -93,6 +105,33 @@ mod tests {
 
     fn record(bytes: usize) -> VersionedRecord {
         VersionedRecord::new(ConfigRecord { value: Some("x".repeat(bytes)), ..Default::default() }, 0)
+    }
+
+    #[test]
+    fn credentials_are_set_or_removed_in_transactions_of_their_own_that_a_log_accepts() {
+        use crate::record::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
+
+        let of = |letter| match letter {
+            's' => VersionedRecord::new(UserScramCredentialRecord::default(), 0),
+            'r' => VersionedRecord::new(RemoveUserScramCredentialRecord::default(), 0),
+            _ => record(1),
+        };
+        let letter = |it: &VersionedRecord| match it.record {
+            MetadataRecord::BeginTransaction(_) => '(',
+            MetadataRecord::EndTransaction(_) => ')',
+            MetadataRecord::UserScramCredential(_) => 's',
+            MetadataRecord::RemoveUserScramCredential(_) => 'r',
+            _ => 'c',
+        };
+        let written = |text: &str| -> Vec<String> {
+            let appends = Gathered::in_appends(text.chars().map(of).collect()).unwrap();
+            appends.iter().map(|append| append.iter().map(letter).collect()).collect()
+        };
+        assert_eq!(written("cc"), ["cc"]);
+        assert_eq!(written("r"), ["(r)"]);
+        assert_eq!(written("csscrrs"), ["(cssc)", "(rr)", "(s)"]);
+        let lengths: Vec<_> = written(&"r".repeat(RECORDS_PER_BATCH_MAX)).iter().map(String::len).collect();
+        assert_eq!(lengths, [RECORDS_PER_BATCH_MAX, 4]);
     }
 
     /// How many records each append gets.

@@ -14,10 +14,12 @@ use crate::record::VersionedRecord;
 use crate::store::{Receipt, Txn};
 
 mod adapter;
+mod credentials;
 mod gathered;
 mod rules;
 
 pub use adapter::LogStore;
+pub use credentials::{in_transaction, isolate_credentials};
 pub use gathered::{BYTES_PER_APPEND, Gathered, RECORDS_PER_APPEND};
 
 /// The leader, as far as this member knows.

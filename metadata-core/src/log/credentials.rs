@@ -1,0 +1,42 @@
+//! Keeps changes of SCRAM credentials apart, so that Kafka's brokers apply them correctly.
+//!
+//! A broker applies all the batches that it reads at once as one change, and at its start that is the whole log. If such a
+//! change removes a user while no other is known yet, the broker also loses all users that come later in the order of a hash
+//! table (`ScramDelta.apply`). Usually that is every user of the mechanism, so nobody can log in.
+//!
+//! But a broker applies what it has read before it begins a transaction (`MetadataBatchLoader.loadBatch`). So each batch with
+//! credentials is a transaction, and either sets or removes them.
+
+use crate::record::{BeginTransactionRecord, EndTransactionRecord, MetadataRecord, VersionedRecord};
+
+/// How many records [`in_transaction`] adds.
+pub(super) const TRANSACTION_RECORDS: usize = 2;
+
+/// What a record does to a credential.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum CredentialChange {
+    Set,
+    Removal,
+}
+
+impl CredentialChange {
+    pub(super) fn of(record: &VersionedRecord) -> Option<Self> {
+        match record.record {
+            MetadataRecord::UserScramCredential(_) => Some(Self::Set),
+            MetadataRecord::RemoveUserScramCredential(_) => Some(Self::Removal),
+            _ => None,
+        }
+    }
+}
+
+/// The records of one append, as a transaction if they change a credential. [`Gathered`](super::Gathered) leaves room for that.
+pub fn isolate_credentials(records: Vec<VersionedRecord>) -> Vec<VersionedRecord> {
+    if records.iter().any(|record| CredentialChange::of(record).is_some()) { in_transaction(records) } else { records }
+}
+
+/// The records as a whole transaction, for one append. Even without any it makes brokers apply what came before.
+pub fn in_transaction(records: Vec<VersionedRecord>) -> Vec<VersionedRecord> {
+    let begin = BeginTransactionRecord { name: Some("SCRAM credentials".to_owned()), ..Default::default() };
+    let (begin, end) = (VersionedRecord::new(begin, 0), VersionedRecord::new(EndTransactionRecord::default(), 0));
+    [begin].into_iter().chain(records).chain([end]).collect()
+}
