@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use metadata_core::id::AclId;
 use metadata_core::image::{AccessControlEntry, MetadataImage, QuotaEntity, QuotaValue};
 use metadata_core::record::{
     ClientQuotaRecord, ConfigRecord, MetadataRecord, RemoveAccessControlEntryRecord, RemoveDelegationTokenRecord,
     RemoveUserScramCredentialRecord, VersionedRecord,
 };
+use metadata_core::uuid::Uuid;
+use sha2::{Digest as _, Sha256};
 
 use crate::import::{ImportContext, ImportError, Importer};
 use crate::znode::Znode;
@@ -27,11 +30,23 @@ pub(super) fn difference<'z>(
     let mut records = Vec::new();
     for (subject, record) in by_subject(to, context)? {
         if before.remove(&subject).as_ref() != Some(&record) && !is_in(image, &record.record) {
-            records.push(record);
+            records.push(with_unused_id(record, image));
         }
     }
     records.extend(before.into_values().flat_map(|record| removals(&record.record, image)));
     Ok(records)
+}
+
+/// Gives an access control entry an id that it has never had in this log. If a broker in KRaft mode reads the removal and
+/// the return of one id at once, it takes the entry for a duplicate, and skips all other changes of rights that it has read
+/// with them (`AclPublisher`).
+fn with_unused_id(mut record: VersionedRecord, image: &MetadataImage) -> VersionedRecord {
+    if let MetadataRecord::AccessControlEntry(entry) = &mut record.record {
+        let hash =
+            Sha256::new().chain_update(entry.id.0.as_bytes()).chain_update(image.position().end_offset.0.to_be_bytes());
+        entry.id = AclId(Uuid::of_hash(hash.finalize().into()));
+    }
+    record
 }
 
 /// Whether the znode at `path` holds settings.

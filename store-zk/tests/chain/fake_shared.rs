@@ -211,6 +211,19 @@ async fn what_nobody_was_told_of_is_found_by_whoever_looks_at_everything_and_by_
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_right_that_is_revoked_and_granted_again_gets_another_id() {
+    let (mut governed, mut ids) = (Governed::new().await, Vec::new());
+    for entries in [ACL, r#"{"version":1,"acls":[]}"#, ACL] {
+        governed.zookeeper.foreign(vec![set("/kafka-acl/Topic/t", entries)]).expect("the broker's write");
+        ids.extend(governed.taken_over().await.into_iter().filter_map(|it| match it.record {
+            MetadataRecord::AccessControlEntry(entry) => Some(entry.id),
+            _ => None,
+        }));
+    }
+    assert!(ids.len() == 2 && ids[0] != ids[1], "{ids:?}");
+}
+
 /// Creates the topics `new` and `other` with a config. A broker then empties that of `new`, without a notification.
 async fn emptied() -> Governed {
     let mut governed = Governed::new().await;
