@@ -1,5 +1,9 @@
 //! Kafka's codes in access control entries.
 
+use kafka_protocol::messages::DescribeAclsRequest;
+
+/// In a filter, for each of the kinds below.
+pub(crate) const ANY: i8 = 1;
 /// `ResourceType.TOPIC`.
 pub(crate) const TOPIC: i8 = 2;
 /// `PatternType.LITERAL`.
@@ -8,3 +12,15 @@ pub(crate) const LITERAL: i8 = 3;
 pub(crate) const READ: i8 = 3;
 /// `AclPermissionType.ALLOW`.
 pub(crate) const ALLOW: i8 = 3;
+
+/// The request for every entry.
+pub(crate) fn describe_all() -> DescribeAclsRequest {
+    DescribeAclsRequest::default()
+        .with_resource_type_filter(ANY)
+        .with_resource_name_filter(None)
+        .with_pattern_type_filter(ANY)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_operation(ANY)
+        .with_permission_type(ANY)
+}

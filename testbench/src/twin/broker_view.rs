@@ -5,15 +5,14 @@ use std::collections::BTreeSet;
 
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{
-    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeConfigsRequest, DescribeUserScramCredentialsRequest,
+    DescribeClientQuotasRequest, DescribeConfigsRequest, DescribeUserScramCredentialsRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 
 use crate::kafka::KafkaConnection;
-use crate::kafka::acl::TOPIC;
+use crate::kafka::acl::{TOPIC, describe_all};
 
-/// Kafka's code for "any" in a filter, and for a config that the topic itself has.
-const ANY: i8 = 1;
+/// Kafka's code for a config that the topic itself has.
 const OWN_CONFIG: i8 = 1;
 
 /// A line for each config of these topics, each access control entry, each quota and each password.
@@ -31,15 +30,7 @@ pub(super) async fn read_settings(
         let own = topic.configs.iter().filter(|it| it.config_source == OWN_CONFIG);
         lines.extend(own.map(|it| format!("{} of {} is {:?}", it.name, topic.resource_name, it.value)));
     }
-    let acls = DescribeAclsRequest::default()
-        .with_resource_type_filter(ANY)
-        .with_resource_name_filter(None)
-        .with_pattern_type_filter(ANY)
-        .with_principal_filter(None)
-        .with_host_filter(None)
-        .with_operation(ANY)
-        .with_permission_type(ANY);
-    for on in broker.ask(&acls, 1).await?.resources {
+    for on in broker.ask(&describe_all(), 1).await?.resources {
         lines.extend(
             on.acls.iter().map(|it| format!("{it:?} on {:?}", (on.resource_type, on.pattern_type, &on.resource_name))),
         );

@@ -92,7 +92,7 @@ const EXPLANATIONS: &[Explanation] = &[
     Explanation {
         name: "topics while a broker is down",
         period: Period::FromGo,
-        text: "A broker that is down still counts. New topics, new partitions and reassignments may use it, and then have a replica \
+        text: "Replicas can be assigned to a broker that is down. New topics, new partitions and reassignments may use it, and then have a replica \
                that is out of sync until it is back: with three brokers, one of them down, a topic with three replicas used to be \
                refused. The name of a deleted topic is free at once. A partition with no running replica at all is refused, where \
                it used to be created without a leader.",
@@ -108,7 +108,7 @@ const EXPLANATIONS: &[Explanation] = &[
         },
     },
     Explanation {
-        name: "negative quotas",
+        name: "zero or negative quotas",
         period: Period::FromGo,
         text: "A quota of zero or less is refused, unless a broker in ZooKeeper mode gets the request. To lift a quota, delete it.",
         covers: |it, when| {
@@ -119,9 +119,13 @@ const EXPLANATIONS: &[Explanation] = &[
     Explanation {
         name: "the reason for a refusal",
         period: Period::FromGo,
-        text: "A request that was refused before is still refused, but KRaft checks it in another order. For example, a topic with \
+        text: "A request that was refused before is still refused, but KRaft checks it in a different order. For example, a topic with \
                too many replicas and an invalid config gets `INVALID_CONFIG` instead of `INVALID_REPLICATION_FACTOR`.",
-        covers: |it, when| when.request.is_some() && is_refusal(&it.reference) && is_refusal(&it.migrated),
+        covers: |it, when| {
+            // A user without the right must not get as far as the other checks.
+            let is_refused = is_invalid(&it.migrated) || it.migrated.ends_with("_AUTHORIZATION_FAILED");
+            when.request.is_some() && is_invalid(&it.reference) && is_refused
+        },
     },
     Explanation {
         name: "configs that come and go",
@@ -149,7 +153,7 @@ const EXPLANATIONS: &[Explanation] = &[
     Explanation {
         name: "min.insync.replicas becomes dynamic",
         period: Period::AfterTheUpgrade,
-        text: "Kafka stores the controllers' `min.insync.replicas`, which is the brokers', as a dynamic default of the cluster. From \
+        text: "Kafka stores the controllers' `min.insync.replicas`, which you have copied from the brokers, as a dynamic default of the cluster. From \
                then on a change in the brokers' files has no effect: use `kafka-configs.sh --entity-default`.",
         covers: |it, _| {
             let value = it.migrated.strip_suffix("DYNAMIC_DEFAULT_BROKER_CONFIG");
@@ -170,10 +174,9 @@ const EXPLANATIONS: &[Explanation] = &[
     },
 ];
 
-/// Whether an answer says that the request itself is wrong, or not allowed.
-fn is_refusal(answer: &str) -> bool {
+/// Whether an answer says that the request itself is wrong.
+fn is_invalid(answer: &str) -> bool {
     ["INVALID_", "UNKNOWN_TOPIC_", "NO_REASSIGNMENT_"].iter().any(|start| answer.starts_with(start))
-        || answer.ends_with("_AUTHORIZATION_FAILED")
 }
 
 /// The name of the explanation for a difference, if it has one.
@@ -187,4 +190,49 @@ pub(super) fn explain(difference: &Difference, circumstances: &Circumstances<'_>
 pub(crate) fn differences_as_markdown() -> String {
     let row = |it: &Explanation| format!("| {} | {} | {} |\n", it.name, it.period.in_words(), it.text);
     format!("| | when | what is different |\n| --- | --- | --- |\n{}", EXPLANATIONS.iter().map(row).collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_explanation_covers_no_more_than_it_says() {
+        let creation = Request::creation("t", Vec::new());
+        let min_isr = "topic t: config min.insync.replicas";
+        for (stage, has_fault, question, answers, is_explained) in [
+            (Stage::TAKEN_OVER, false, "cluster: brokers", ["[0, 1]", "[0, 1, 3000]"], true),
+            (Stage::TAKEN_OVER, false, "cluster: brokers", ["[0, 1]", "[0, 3000]"], false),
+            (Stage::Prepared, false, "cluster: brokers", ["[0, 1]", "[0, 1, 3000]"], false),
+            (Stage::Finalized, false, "cluster: brokers", ["[0, 1]", "[0, 1, 3000]"], false),
+            (Stage::FIRST_RESTART, false, "topic t: first answer", ["OK", "NOT_CONTROLLER"], true),
+            (Stage::FIRST_RESTART, false, "topic t: answer", ["OK", "NOT_CONTROLLER"], false),
+            (Stage::TAKEN_OVER, true, "topic t: answer", ["INVALID_REPLICATION_FACTOR", "OK"], true),
+            (Stage::TAKEN_OVER, false, "topic t: answer", ["INVALID_REPLICATION_FACTOR", "OK"], false),
+            (Stage::TAKEN_OVER, true, "topic t: answer", ["TOPIC_AUTHORIZATION_FAILED", "OK"], false),
+            (Stage::TAKEN_OVER, false, "topic t: answer", ["TOPIC_AUTHORIZATION_FAILED", "INVALID_CONFIG"], false),
+            (
+                Stage::Upgraded,
+                false,
+                min_isr,
+                ["2 from STATIC_BROKER_CONFIG", "2 from DYNAMIC_DEFAULT_BROKER_CONFIG"],
+                true,
+            ),
+            (
+                Stage::Upgraded,
+                false,
+                min_isr,
+                ["2 from STATIC_BROKER_CONFIG", "1 from DYNAMIC_DEFAULT_BROKER_CONFIG"],
+                false,
+            ),
+            (Stage::Upgraded, false, "topic t: config retention.ms", ["-1 from DYNAMIC_TOPIC_CONFIG", ABSENT], false),
+            (Stage::Upgraded, true, "topic t: ISR of partition 0", ["[0, 1]", "[]"], false),
+            (Stage::Upgraded, true, "topic t: messages of partition 0", ["[1]", "[]"], false),
+        ] {
+            let difference = Difference::between("Java", question, answers).unwrap();
+            let request = question.ends_with("answer").then_some(&creation);
+            let explained = explain(&difference, &Circumstances { stage, has_fault, request });
+            assert_eq!(explained.is_some(), is_explained, "{stage:?}: {difference}");
+        }
+    }
 }

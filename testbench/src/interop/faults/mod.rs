@@ -6,6 +6,7 @@
 
 mod awaited_topic;
 mod deleted_controller;
+mod deleted_user;
 mod down_at_go;
 mod early_dry_run;
 mod emptied_directory;
@@ -18,6 +19,7 @@ mod no_spare_replica;
 mod old_tools;
 mod permanent_trial;
 mod recreated_topic;
+mod regranted_right;
 mod removed_flag;
 mod report;
 mod restored_zookeeper;
@@ -83,6 +85,9 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "permanent-trial", labels: &["C12"], run: |run| Box::pin(permanent_trial::run(run)) },
     Scenario { name: "awaited-topic", labels: &["C13"], run: |run| Box::pin(awaited_topic::run(run)) },
     Scenario { name: "recreated-topic", labels: &[], run: |run| Box::pin(recreated_topic::run(run)) },
+    Scenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },
+    Scenario { name: "user-deleted-later", labels: &[], run: |run| Box::pin(deleted_user::run_after_hand_over(run)) },
+    Scenario { name: "regranted-right", labels: &[], run: |run| Box::pin(regranted_right::run(run)) },
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
 ];
 
