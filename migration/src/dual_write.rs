@@ -403,10 +403,6 @@ impl DualWriter {
         guard: &Guard,
         epoch: KRaftLeaderEpoch,
     ) -> Result<std::result::Result<Position, Vec<Blocker>>> {
-        // Kafka's controllers remove users without a transaction. A broker must not read that together with the copy.
-        let boundary =
-            |image: &MetadataImage| if image.scram().is_empty() { Vec::new() } else { in_transaction(Vec::new()) };
-        append_at_the_end(&*self.log, epoch, boundary).await?;
         let growing = Err(vec![Blocker::LogKeepsGrowing { attempts: APPEND_ATTEMPTS_MAX }]);
         for _ in 0..APPEND_ATTEMPTS_MAX {
             self.catch_up().await?;
@@ -420,7 +416,11 @@ impl DualWriter {
             // Before the record, because no controller writes to ZooKeeper after it.
             self.writer.prepare_finalization().await?;
             let expected = self.before.position().end_offset;
-            let records = vec![VersionedRecord::new(ZkMigrationState::PostMigration.to_record(), 0)];
+            let mut records = vec![VersionedRecord::new(ZkMigrationState::PostMigration.to_record(), 0)];
+            if !self.before.scram().is_empty() {
+                // Kafka's controllers remove users without a transaction. A broker must not read that together with the copy.
+                records = in_transaction(records);
+            }
             match self.log.append(Append { epoch, expected: Some(expected), txn: Txn::None, records }).await {
                 Ok(end) => return Ok(Ok(end)),
                 Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == Outcome::NotApplied => {

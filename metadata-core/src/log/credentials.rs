@@ -34,7 +34,7 @@ pub fn isolate_credentials(records: Vec<VersionedRecord>) -> Vec<VersionedRecord
     if records.iter().any(|record| CredentialChange::of(record).is_some()) { in_transaction(records) } else { records }
 }
 
-/// The records as a whole transaction, for one append. Even without any it makes brokers apply what came before.
+/// The records as a whole transaction, for one append, which makes brokers apply what came before.
 pub fn in_transaction(records: Vec<VersionedRecord>) -> Vec<VersionedRecord> {
     let begin = BeginTransactionRecord { name: Some("SCRAM credentials".to_owned()), ..Default::default() };
     let (begin, end) = (VersionedRecord::new(begin, 0), VersionedRecord::new(EndTransactionRecord::default(), 0));
