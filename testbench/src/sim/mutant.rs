@@ -270,7 +270,7 @@ impl Mutant {
             ),
             Self::TopicsComeAndGoAtOnce => told(
                 "topics-come-and-go-at-once",
-                22,
+                69,
                 "a topic that a broker made and a client deleted is in neither image of a batch, and stays in ZooKeeper (ours, once)",
                 &["MIG-4", "MIG-15"],
             ),

@@ -151,6 +151,18 @@ const EXPLANATIONS: &[Explanation] = &[
         },
     },
     Explanation {
+        name: "tiny segments",
+        period: Period::WithKafka4,
+        text: "Kafka 4 does not start with a `log.segment.bytes` below 1 MiB, so `next` and `roll` raise it to that.",
+        covers: |it, _| {
+            let before =
+                it.reference.strip_suffix(" from STATIC_BROKER_CONFIG").and_then(|bytes| bytes.parse::<u32>().ok());
+            it.about() == "config segment.bytes"
+                && it.migrated == "1048576 from STATIC_BROKER_CONFIG"
+                && before.is_some_and(|it| it < 1 << 20)
+        },
+    },
+    Explanation {
         name: "min.insync.replicas becomes dynamic",
         period: Period::AfterTheUpgrade,
         text: "Kafka stores the controllers' `min.insync.replicas`, which you have copied from the brokers, as a dynamic default of the cluster. From \
