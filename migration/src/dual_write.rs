@@ -416,11 +416,10 @@ impl DualWriter {
             // Before the record, because no controller writes to ZooKeeper after it.
             self.writer.prepare_finalization().await?;
             let expected = self.before.position().end_offset;
-            let mut records = vec![VersionedRecord::new(ZkMigrationState::PostMigration.to_record(), 0)];
-            if !self.before.scram().is_empty() {
-                // Kafka's controllers remove users without a transaction. A broker must not read that together with the copy.
-                records = in_transaction(records);
-            }
+            // A transaction, so that no broker reads the copy together with what Kafka's controllers remove later:
+            // see `isolate_credentials` and `MetadataImage::topic_removal`.
+            let record = VersionedRecord::new(ZkMigrationState::PostMigration.to_record(), 0);
+            let records = in_transaction("Finalization", vec![record]);
             match self.log.append(Append { epoch, expected: Some(expected), txn: Txn::None, records }).await {
                 Ok(end) => return Ok(Ok(end)),
                 Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == Outcome::NotApplied => {

@@ -2,8 +2,9 @@
 //!
 //! Brokers without migration settings, and all of their clients, treat a controller as one of the brokers, and send it
 //! any request that brokers get. Requests for a controller are answered here. All others are relayed to a broker, byte
-//! for byte, and so are its responses, except for the list of brokers (`listing.rs`). This includes authentication, so a broker checks the credentials, and knows the
-//! client. Only certificates and Kerberos tickets, which are made out for this host, are checked here (`alone.rs`).
+//! for byte, and so are its responses, except for the list of brokers (`listing.rs`). This includes authentication,
+//! so a broker checks the credentials, and knows the client. Only certificates and Kerberos tickets, which are made out
+//! for this host, are checked here (`alone.rs`).
 
 mod alone;
 mod listing;

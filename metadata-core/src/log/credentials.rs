@@ -31,12 +31,16 @@ impl CredentialChange {
 
 /// The records of one append, as a transaction if they change a credential. [`Gathered`](super::Gathered) leaves room for that.
 pub fn isolate_credentials(records: Vec<VersionedRecord>) -> Vec<VersionedRecord> {
-    if records.iter().any(|record| CredentialChange::of(record).is_some()) { in_transaction(records) } else { records }
+    if records.iter().any(|record| CredentialChange::of(record).is_some()) {
+        in_transaction("SCRAM credentials", records)
+    } else {
+        records
+    }
 }
 
 /// The records as a whole transaction, for one append, which makes brokers apply what came before.
-pub fn in_transaction(records: Vec<VersionedRecord>) -> Vec<VersionedRecord> {
-    let begin = BeginTransactionRecord { name: Some("SCRAM credentials".to_owned()), ..Default::default() };
+pub fn in_transaction(name: &str, records: Vec<VersionedRecord>) -> Vec<VersionedRecord> {
+    let begin = BeginTransactionRecord { name: Some(name.to_owned()), ..Default::default() };
     let (begin, end) = (VersionedRecord::new(begin, 0), VersionedRecord::new(EndTransactionRecord::default(), 0));
     [begin].into_iter().chain(records).chain([end]).collect()
 }
