@@ -161,9 +161,9 @@ async fn by_the_operators_word_it_is_finalized_and_zookeeper_is_written_no_more(
     let status = reach(&handle, |status| status.state == State::Inactive).await;
     assert_eq!((status.log_state, status.decision), (ZkMigrationState::PostMigration, Some(Decision::Finalized)));
     assert_eq!(status.unserved, vec![], "no broker counts as unserved once ZooKeeper is not needed");
-    // POST_MIGRATION is the only record that ZooKeeper lacks.
+    // ZooKeeper lacks only POST_MIGRATION, with the Begin and the End of its transaction.
     let zookeeper = cluster.store.image();
-    assert_eq!(zookeeper.position().end_offset.plus(1), end_position.end_offset);
+    assert_eq!(zookeeper.position().end_offset.plus(3), end_position.end_offset);
 
     let written = cluster.calls.journal().len();
     cluster.change(2, 30).await;
@@ -241,7 +241,7 @@ async fn it_is_finalized_at_exactly_what_zookeeper_has_however_much_the_log_grow
     cluster.calls.growing.store(40, Ordering::SeqCst);
     let done = handle.finalize(FinalizeOptions { despite_brokers: true, dry_run: false }).await.expect("an answer");
     let Finalization::Done(position) = done else { panic!("{done:?}") };
-    assert_eq!(cluster.store.image().position().end_offset.plus(1), position.end_offset);
+    assert_eq!(cluster.store.image().position().end_offset.plus(3), position.end_offset);
     let image = cluster.log.image();
     assert!(cluster.store.image().topics() == image.topics() && cluster.store.image().configs() == image.configs());
     end(handle, task).await;
