@@ -166,12 +166,13 @@ const EXPLANATIONS: &[Explanation] = &[
         name: "min.insync.replicas becomes dynamic",
         period: Period::AfterTheUpgrade,
         text: "Kafka stores the controllers' `min.insync.replicas`, which you have copied from the brokers, as a dynamic default of the cluster. From \
-               then on a change in the brokers' files has no effect: use `kafka-configs.sh --entity-default`.",
+               then on a change in the brokers' files has no effect: use `kafka-configs.sh --entity-default`. Values for single \
+               brokers are dropped; `preflight` refuses those that differ until you have chosen one.",
         covers: |it, _| {
             let value = it.migrated.strip_suffix("DYNAMIC_DEFAULT_BROKER_CONFIG");
             // The topics show whether the value is the same.
-            let is_same =
-                |value| it.reference.starts_with(value) || it.subject() == "brokers" && it.reference == ABSENT;
+            let was_no_default = it.reference == ABSENT || it.reference.ends_with(" from DYNAMIC_BROKER_CONFIG");
+            let is_same = |value| it.reference.starts_with(value) || it.subject() == "brokers" && was_no_default;
             it.about().starts_with("config min.insync.replicas") && value.is_some_and(is_same)
         },
     },
