@@ -781,9 +781,10 @@ async fn more_changes_of_brokers_than_one_append_holds_leave_the_controller_dual
         }
         let (handle, task) = cluster.start(Service::None);
         cluster.log.elect(CONTROLLER);
-        while shared_in(&cluster.log.image()).len() < there.len() {
-            let end = cluster.log.image().position().end_offset;
-            cluster.log.committed(end).await.expect("the log runs");
+        let mut image = cluster.log.image();
+        while shared_in(&image).len() < there.len() {
+            cluster.log.committed(image.position().end_offset).await.expect("the log runs");
+            image = cluster.log.image();
         }
         cluster.in_step(&handle).await;
         assert_eq!(handle.watch().borrow().state, State::DualWrite);

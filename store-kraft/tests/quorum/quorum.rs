@@ -207,8 +207,9 @@ pub(crate) async fn until(what: &str, is_so: impl Fn() -> bool) {
 
 pub(crate) async fn reaches(log: &KraftLog, end: Offset) {
     let reached = async {
-        while log.extent().end_offset < end {
-            log.committed(log.extent().end_offset).await.unwrap();
+        let mut seen = log.extent().end_offset;
+        while seen < end {
+            seen = log.committed(seen).await.unwrap();
         }
     };
     tokio::time::timeout(PATIENCE, reached).await.expect("it follows");
