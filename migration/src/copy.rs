@@ -152,7 +152,7 @@ impl RecordSink for Appender<'_> {
     async fn accept(&mut self, records: Vec<VersionedRecord>) -> Result<()> {
         for record in records {
             let name = record.record.name();
-            if let Some(full) = self.gathered.add(record, false).map_err(unwritable(name))? {
+            if let Some(full) = self.gathered.add(record).map_err(unwritable(name))? {
                 self.append(full, Txn::In).await?;
             }
         }

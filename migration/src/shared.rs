@@ -15,26 +15,12 @@ use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord, Versio
 
 use crate::copy::is_transaction_record;
 
-/// What others have written, however much it is, divided into appends that a log accepts. A topic stays together with
-/// its configs and partitions: if the leader died in between, it would be incomplete.
+/// What others have written, however much it is, divided into appends that a log accepts.
 pub(crate) fn appends(written: Vec<VersionedRecord>) -> Vec<Vec<VersionedRecord>> {
     let (mut gathered, mut appends) = (Gathered::default(), Vec::new());
-    let mut topic = None;
     for record in written {
-        let belongs = match &record.record {
-            MetadataRecord::Topic(made) => {
-                topic = Some(made.name.clone());
-                false
-            }
-            MetadataRecord::Partition(_) => true,
-            MetadataRecord::Config(config) => {
-                ConfigResourceType::from_code(config.resource_type) == ConfigResourceType::Topic
-                    && topic.as_ref() == Some(&config.resource_name)
-            }
-            _ => false,
-        };
         let name = record.record.name();
-        match gathered.add(record, belongs) {
+        match gathered.add(record) {
             Ok(full) => appends.extend(full),
             // The look at ZooKeeper keeps such records back, and `status` names them.
             Err(error) => tracing::error!(%error, record = name, "a record from ZooKeeper does not fit into a log"),
@@ -233,17 +219,20 @@ mod tests {
 
     #[test]
     fn many_changes_are_several_appends_and_a_new_topic_is_whole_in_one() {
-        let configs = |count: usize| (0..count).map(|number| config("old", &number.to_string()));
+        let configs = |count: usize| (0..count).map(|number| config(&format!("old-{number}"), "1"));
         let made = |partitions: i32| {
             let partitions = (0..partitions).map(|number| partition(2, number, &[0, 1], 0, &[0, 1]));
             [topic(2, "new"), config("new", "7")].into_iter().chain(partitions)
         };
         let too_long = config("old", &"x".repeat(33_000));
-        let cases: [(&str, Vec<VersionedRecord>, &[usize]); 5] = [
+        let removal = VersionedRecord::new(metadata_core::record::RemoveTopicRecord::default(), 0);
+        let deleted = [removal, config("gone", "1"), config("gone", "2")];
+        let cases: [(&str, Vec<VersionedRecord>, &[usize]); 6] = [
             ("none", vec![], &[]),
             ("more than one append holds", configs(10_050).collect(), &[2_000, 2_000, 2_000, 2_000, 2_000, 50]),
             ("a topic behind others", configs(1_990).chain(made(20)).chain(configs(5)).collect(), &[1_990, 27]),
-            ("a large topic", made(3_000).chain(configs(5)).collect(), &[3_002, 5]),
+            ("a large topic", made(3_000).chain(made(3)).collect(), &[3_002, 5]),
+            ("a deletion behind others", configs(1_999).chain(deleted).collect(), &[1_999, 3]),
             ("what fits into no log", configs(1).chain([too_long]).chain(configs(1)).collect(), &[2]),
         ];
         for (what, written, expected) in cases {

@@ -4,7 +4,8 @@ use super::RECORDS_PER_BATCH_MAX;
 use super::credentials::{CredentialChange, TRANSACTION_RECORDS, isolate_credentials};
 use crate::codec::EncodeError;
 use crate::error::{Error, ErrorKind};
-use crate::record::VersionedRecord;
+use crate::image::ConfigResourceType;
+use crate::record::{MetadataRecord, VersionedRecord};
 
 /// How many records are gathered into one append; records that belong together may exceed it. (Kafka's own soft minimum
 /// is 200; larger appends cost nothing here.)
@@ -19,8 +20,13 @@ const BYTES_TOGETHER_MAX: usize = 7 << 20;
 
 /// Gathers records into appends, none of which exceeds the log's limits in number or bytes, or both sets and removes
 /// SCRAM credentials.
+///
+/// A leader can die between two appends. So the records that create or delete a topic, and the configs of one resource,
+/// stay together, unless they alone are too many for an append.
 #[derive(Debug, Default)]
 pub struct Gathered {
+    /// Whether appends are filled up to the log's limits.
+    is_packed: bool,
     records: Vec<VersionedRecord>,
     bytes: usize,
     /// How many records, and how many bytes, come before the group that the last record belongs to.
@@ -37,10 +43,10 @@ impl Gathered {
     /// # Errors
     /// `Invalid`: one of them can't be written into any log.
     pub fn in_appends(records: Vec<VersionedRecord>) -> Result<Vec<Vec<VersionedRecord>>, Error> {
-        let (mut gathered, mut appends) = (Self::default(), Vec::new());
+        let (mut gathered, mut appends) = (Self { is_packed: true, ..Self::default() }, Vec::new());
         for record in records {
             let name = record.record.name();
-            let full = gathered.add(record, true).map_err(|error| {
+            let full = gathered.add(record).map_err(|error| {
                 Error::not_applied(ErrorKind::Invalid, format!("a {name} can't be written into the log"))
                     .with_source(error)
             })?;
@@ -52,26 +58,25 @@ impl Gathered {
 
     /// Adds a record. Records that no longer fit into the same append are returned, to be appended first.
     ///
-    /// A record that `belongs` to the previous one, as a partition does to its topic, is appended together with it, as
-    /// long as the whole group fits into one append.
-    ///
     /// # Errors
     /// The record can't be written into any log, for example because one of its texts is too long. It is not added.
-    pub fn add(&mut self, record: VersionedRecord, belongs: bool) -> Result<Option<Vec<VersionedRecord>>, EncodeError> {
+    pub fn add(&mut self, record: VersionedRecord) -> Result<Option<Vec<VersionedRecord>>, EncodeError> {
         self.scratch.clear();
         record.encode(&mut self.scratch)?;
         let bytes = self.scratch.len();
-        if !belongs {
+        if !self.records.last().is_some_and(|last| belongs_to(&record.record, &last.record)) {
             self.before = (self.records.len(), self.bytes);
         }
         let is_beyond = |records_max, bytes_max| self.records.len() >= records_max || self.bytes + bytes > bytes_max;
         let (change, earlier) = (CredentialChange::of(&record), self.credentials.map(|(earlier, _)| earlier));
         let reserved = if change.or(earlier).is_some() { TRANSACTION_RECORDS } else { 0 };
+        let is_full = is_beyond(RECORDS_PER_BATCH_MAX - reserved, BYTES_TOGETHER_MAX);
+        let has_enough = is_full || !self.is_packed && is_beyond(RECORDS_PER_APPEND, BYTES_PER_APPEND);
         let full = if change.zip(earlier).is_some_and(|(change, earlier)| change != earlier) {
             Some(self.take())
-        } else if self.before.0 > 0 && is_beyond(RECORDS_PER_APPEND, BYTES_PER_APPEND) {
+        } else if self.before.0 > 0 && has_enough {
             Some(self.take_first(self.before))
-        } else if !self.records.is_empty() && is_beyond(RECORDS_PER_BATCH_MAX - reserved, BYTES_TOGETHER_MAX) {
+        } else if !self.records.is_empty() && is_full {
             Some(self.take())
         } else {
             None
@@ -97,19 +102,43 @@ impl Gathered {
     }
 }
 
+/// Whether `record` continues the change of a topic or of a resource's configs that `last` is part of.
+fn belongs_to(record: &MetadataRecord, last: &MetadataRecord) -> bool {
+    use MetadataRecord::{Config, Partition, RemoveTopic, Topic};
+
+    let is_topic = |code| ConfigResourceType::from_code(code) == ConfigResourceType::Topic;
+    match (last, record) {
+        (Config(last), Config(it)) => last.resource_type == it.resource_type && last.resource_name == it.resource_name,
+        (Partition(last), Partition(it)) => last.topic_id == it.topic_id,
+        (Topic(_), Partition(_)) => true,
+        (Config(config), Partition(_)) | (Topic(_) | Partition(_) | RemoveTopic(_), Config(config)) => {
+            is_topic(config.resource_type)
+        }
+        _ => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::codec::{EncodeReason, STRING_BYTES_MAX};
-    use crate::record::ConfigRecord;
+    use crate::id::TopicId;
+    use crate::record::{ConfigRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
+    use crate::uuid::Uuid;
+
+    fn config(topic: usize, bytes: usize) -> VersionedRecord {
+        let (resource_type, resource_name) = (ConfigResourceType::Topic.code(), format!("{topic:06}"));
+        let value = Some("x".repeat(bytes));
+        VersionedRecord::new(ConfigRecord { resource_type, resource_name, value, ..Default::default() }, 0)
+    }
 
     fn record(bytes: usize) -> VersionedRecord {
-        VersionedRecord::new(ConfigRecord { value: Some("x".repeat(bytes)), ..Default::default() }, 0)
+        config(0, bytes)
     }
 
     #[test]
     fn credentials_are_set_or_removed_in_transactions_of_their_own_that_a_log_accepts() {
-        use crate::record::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
+        use crate::record::{RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 
         let of = |letter| match letter {
             's' => VersionedRecord::new(UserScramCredentialRecord::default(), 0),
@@ -138,8 +167,10 @@ mod tests {
     fn appends(records: impl IntoIterator<Item = (usize, bool)>) -> Vec<usize> {
         let mut gathered = Gathered::default();
         let mut appends = Vec::new();
+        let mut topic = 0;
         for (bytes, belongs) in records {
-            appends.extend(gathered.add(record(bytes), belongs).unwrap().map(|append| append.len()));
+            topic += usize::from(!belongs);
+            appends.extend(gathered.add(config(topic, bytes)).unwrap().map(|append| append.len()));
         }
         appends.push(gathered.take().len());
         assert_eq!((gathered.take().len(), gathered.bytes), (0, 0));
@@ -172,10 +203,31 @@ mod tests {
     }
 
     #[test]
+    fn a_request_is_cut_only_between_topics() {
+        // Neither 3 nor 7 divides the limit.
+        for (change, per_append) in [("rcc", 9_999), ("tccpppp", 9_996), ("tppppcc", 9_996), ("ppp", 9_999)] {
+            let of_topic = |topic: usize| {
+                change.chars().map(move |letter| match letter {
+                    'r' => VersionedRecord::new(RemoveTopicRecord::default(), 0),
+                    't' => VersionedRecord::new(TopicRecord::default(), 0),
+                    'c' => config(topic, 1),
+                    _ => {
+                        let topic_id = TopicId(Uuid::from_u64_pair(1, topic as u64));
+                        VersionedRecord::new(PartitionRecord { topic_id, ..Default::default() }, 0)
+                    }
+                })
+            };
+            let records: Vec<_> = (0..10_500 / change.len()).flat_map(of_topic).collect();
+            let lengths: Vec<_> = Gathered::in_appends(records).unwrap().iter().map(Vec::len).collect();
+            assert_eq!(lengths, [per_append, 10_500 - per_append], "{change}");
+        }
+    }
+
+    #[test]
     fn what_no_log_can_hold_is_refused_and_the_rest_stays() {
         let mut gathered = Gathered::default();
-        assert_eq!(gathered.add(record(1), false), Ok(None));
-        let refused = gathered.add(record(STRING_BYTES_MAX + 1), false).unwrap_err();
+        assert_eq!(gathered.add(record(1)), Ok(None));
+        let refused = gathered.add(record(STRING_BYTES_MAX + 1)).unwrap_err();
         assert_eq!(refused.reason(), EncodeReason::StringTooLong { length: STRING_BYTES_MAX + 1 });
         assert_eq!(gathered.take(), [record(1)]);
     }
