@@ -34,13 +34,13 @@ const MOMENT: Duration = Duration::from_millis(10);
 const LONG: Duration = Duration::from_secs(10);
 
 /// A cluster in dual-write with one broker in ZooKeeper mode, which writes settings.
-struct Governed {
+struct MigratingCluster {
     cluster: Cluster,
     channel: Arc<Channel>,
     handle: MigrationHandle,
 }
 
-impl Governed {
+impl MigratingCluster {
     async fn new() -> Self {
         let mut cluster = Cluster::holding(&MetadataImage::empty());
         let channel = Arc::new(Channel::default());
@@ -99,75 +99,75 @@ fn creation(retention_ms: Option<&str>) -> Vec<VersionedRecord> {
 #[tokio::test(start_paused = true)]
 async fn configs_that_are_emptied_before_any_broker_knows_the_topic_come_back() {
     for meanwhile in ["nothing", "a notification", "a comparison", "two lost writes"] {
-        let governed = Governed::new().await;
-        governed.append(creation(Some("-1"))).await;
+        let migration = MigratingCluster::new().await;
+        migration.append(creation(Some("-1"))).await;
         sleep(MOMENT).await;
-        governed.empty_configs();
+        migration.empty_configs();
         match meanwhile {
-            "a notification" => drop(governed.cluster.calls.shared.send_replace(Some(BTreeMap::new()))),
-            "a comparison" => drop(governed.handle.hold().await.expect("dual writing stands still")),
-            "two lost writes" => governed.cluster.calls.restores_lost.store(2, Ordering::SeqCst),
-            _ => assert!(!governed.is_broker_told()),
+            "a notification" => drop(migration.cluster.calls.shared.send_replace(Some(BTreeMap::new()))),
+            "a comparison" => drop(migration.handle.hold().await.expect("dual writing stands still")),
+            "two lost writes" => migration.cluster.calls.restores_lost.store(2, Ordering::SeqCst),
+            _ => assert!(!migration.is_broker_told()),
         }
-        assert!(governed.keeps_configs().await, "{meanwhile}");
-        assert!(governed.is_broker_told(), "{meanwhile}");
+        assert!(migration.keeps_configs().await, "{meanwhile}");
+        assert!(migration.is_broker_told(), "{meanwhile}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_has_the_turn_to_change_settings_does_not_make_the_log_take_the_accident_over() {
-    let governed = Governed::new().await;
-    let mut turn = governed.handle.settings_turn().await.expect("the turn");
-    governed.append(creation(Some("-1"))).await;
-    governed.empty_configs();
+    let migration = MigratingCluster::new().await;
+    let mut turn = migration.handle.settings_turn().await.expect("the turn");
+    migration.append(creation(Some("-1"))).await;
+    migration.empty_configs();
     assert!(turn.change(vec![shared("1", Some("7"))]).await.expect("a change").is_some());
     drop(turn);
-    assert!(governed.keeps_configs().await);
+    assert!(migration.keeps_configs().await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn configs_that_are_removed_once_a_broker_knows_the_topic_stay_removed() {
     for is_zookeeper_slow in [false, true] {
-        let governed = Governed::new().await;
-        governed.cluster.calls.finding.send_replace(!is_zookeeper_slow);
-        governed.append(creation(Some("60000"))).await;
-        let mut sent = governed.channel.sent.subscribe();
+        let migration = MigratingCluster::new().await;
+        migration.cluster.calls.finding.send_replace(!is_zookeeper_slow);
+        migration.append(creation(Some("60000"))).await;
+        let mut sent = migration.channel.sent.subscribe();
         drop(tokio::time::timeout(LONG, sent.wait_for(|sent| *sent > 0)).await.expect("brokers don't wait for ever"));
-        governed.empty_configs();
-        governed.cluster.calls.finding.send_replace(true);
-        assert!(!governed.keeps_configs().await, "slow: {is_zookeeper_slow}");
+        migration.empty_configs();
+        migration.cluster.calls.finding.send_replace(true);
+        assert!(!migration.keeps_configs().await, "slow: {is_zookeeper_slow}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_new_leader_puts_nothing_back_because_the_last_one_may_have_told_the_brokers() {
-    let governed = Governed::new().await;
-    governed.handle.stop();
+    let migration = MigratingCluster::new().await;
+    migration.handle.stop();
     sleep(LONG).await;
-    governed.append(creation(Some("60000"))).await;
-    governed.empty_configs();
-    let cluster = Cluster { channel: None, ..governed.cluster };
+    migration.append(creation(Some("60000"))).await;
+    migration.empty_configs();
+    let cluster = Cluster { channel: None, ..migration.cluster };
     let (handle, _) = cluster.start(Service::None);
     cluster.log.elect(CONTROLLER);
-    assert!(!Governed { cluster, handle, channel: governed.channel }.keeps_configs().await);
+    assert!(!MigratingCluster { cluster, handle, channel: migration.channel }.keeps_configs().await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_tool_may_remove_the_configs_of_a_topic_that_it_has_just_created_in_zookeeper() {
-    let governed = Governed::new().await;
-    *governed.cluster.calls.created_by_tools.lock().expect("no panic") = creation(Some("60000"));
-    governed.cluster.calls.shared.send_replace(Some(BTreeMap::new()));
+    let migration = MigratingCluster::new().await;
+    *migration.cluster.calls.created_by_tools.lock().expect("no panic") = creation(Some("60000"));
+    migration.cluster.calls.shared.send_replace(Some(BTreeMap::new()));
     sleep(MOMENT).await;
-    assert!(governed.is_broker_told());
-    governed.empty_configs();
-    assert!(!governed.keeps_configs().await);
+    assert!(migration.is_broker_told());
+    migration.empty_configs();
+    assert!(!migration.keeps_configs().await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn brokers_learn_of_a_topic_without_configs_at_once_even_if_zookeeper_does_not_answer() {
-    let governed = Governed::new().await;
-    let _paused = governed.handle.hold().await.expect("dual writing stands still");
-    governed.append(creation(None)).await;
+    let migration = MigratingCluster::new().await;
+    let _paused = migration.handle.hold().await.expect("dual writing stands still");
+    migration.append(creation(None)).await;
     sleep(MOMENT).await;
-    assert!(governed.is_broker_told());
+    assert!(migration.is_broker_told());
 }

@@ -13,9 +13,9 @@ use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{LogExtent, ZkWatermark};
-use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog, RECORDS_PER_BATCH_MAX};
+use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog, RECORDS_PER_BATCH_MAX, in_transaction};
 use metadata_core::metadata_version::MetadataVersion;
-use metadata_core::record::{BeginTransactionRecord, EndTransactionRecord, VersionedRecord, ZkMigrationState};
+use metadata_core::record::{VersionedRecord, ZkMigrationState};
 use metadata_core::store::{Receipt, Txn};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -249,9 +249,7 @@ impl KraftLog {
             records.push(VersionedRecord::new(state.to_record(), 0));
         }
         if metadata_version.supports_zk_migration_start() {
-            let begin = BeginTransactionRecord { name: Some("Bootstrap records".to_owned()), ..Default::default() };
-            records.insert(0, VersionedRecord::new(begin, 0));
-            records.push(VersionedRecord::new(EndTransactionRecord::default(), 0));
+            records = in_transaction("Bootstrap records", records);
         }
         self.append(Append { epoch: start, expected: Some(position.end_offset), txn: Txn::None, records }).await
     }

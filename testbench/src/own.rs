@@ -32,6 +32,16 @@ pub(crate) fn program() -> Result<PathBuf, Failure> {
     std::env::current_exe().map_err(|error| Failure::failed("can't find this program").because(&error))
 }
 
+/// The build of zk2kraft to test: the value of `--program`, or else this program.
+pub(crate) fn tested_program(given: Option<&Path>) -> Result<PathBuf, Failure> {
+    match given {
+        Some(path) if path.is_file() => Ok(path.to_owned()),
+        Some(path) => Err(Failure::usage(format!("{} is not a file", path.display()))
+            .next("give --program the path of a build of zk2kraft")),
+        None => program(),
+    }
+}
+
 /// A command that runs this program with a verb. The child is killed when it is dropped.
 pub(crate) fn this_program(verb: &str) -> Result<Command, Failure> {
     let mut command = Command::new(program()?);

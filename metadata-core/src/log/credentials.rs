@@ -2,7 +2,7 @@
 //!
 //! A broker applies all the batches that it reads at once as one change, and at its start that is the whole log. If such a
 //! change removes a user while no other is known yet, the broker also loses all users that come later in the order of a hash
-//! table (`ScramDelta.apply`). Usually that is every user of the mechanism, so nobody can log in.
+//! table (`ScramDelta.apply`). Usually that is every user of the mechanism, so no client can log in.
 //!
 //! But a broker applies what it has read before it begins a transaction (`MetadataBatchLoader.loadBatch`). So each batch with
 //! credentials is a transaction, and either sets or removes them.

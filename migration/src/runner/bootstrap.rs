@@ -2,11 +2,9 @@
 
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::leadership::KraftLeadership;
-use metadata_core::log::{Append, MetadataLog};
+use metadata_core::log::{Append, MetadataLog, in_transaction};
 use metadata_core::metadata_version::MetadataVersion;
-use metadata_core::record::{
-    BeginTransactionRecord, EndTransactionRecord, FeatureLevelRecord, VersionedRecord, ZkMigrationState,
-};
+use metadata_core::record::{FeatureLevelRecord, VersionedRecord, ZkMigrationState};
 use metadata_core::store::Txn;
 
 /// Writes the first records of a log as one append, `state` among them (Kafka: `ActivationRecordsGenerator`).
@@ -43,13 +41,7 @@ fn first_records(version: MetadataVersion, state: ZkMigrationState) -> Vec<Versi
     if !version.supports_zk_migration_start() {
         return vec![level];
     }
-    let begin = BeginTransactionRecord { name: Some("Bootstrap records".to_owned()), ..Default::default() };
-    vec![
-        VersionedRecord::new(begin, 0),
-        level,
-        VersionedRecord::new(state.to_record(), 0),
-        VersionedRecord::new(EndTransactionRecord::default(), 0),
-    ]
+    in_transaction("Bootstrap records", vec![level, VersionedRecord::new(state.to_record(), 0)])
 }
 
 #[cfg(test)]

@@ -101,9 +101,7 @@ impl StoreWriter for ChainWriter {
     }
 
     async fn barrier(&mut self) -> Result<Position> {
-        let (answer, answered) = oneshot::channel();
-        self.commands.send(Command::Barrier { answer }).map_err(|_| ended())?;
-        answered.await.unwrap_or_else(|_| Err(ended()))
+        ask(&self.commands, |answer| Command::Barrier { answer }).await
     }
 
     async fn full_sync(&mut self, image: &MetadataImage) -> Result<SyncReport> {

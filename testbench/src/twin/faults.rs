@@ -244,12 +244,8 @@ impl Side<'_> {
             }
             Request::AlterConfig { name, key, value, .. } => {
                 let config = json!({ "version": 1, "config": { *key: value } }).to_string();
-                let notification = ZkOp::Create {
-                    path: "/config/changes/config_change_".to_owned(),
-                    data: json!({ "version": 2, "entity_path": format!("topics/{name}") }).to_string().into(),
-                    acl: ZkAcl::world_all(),
-                    mode: store_zk::client::CreateMode::PersistentSequential,
-                };
+                let change = json!({ "version": 2, "entity_path": format!("topics/{name}") }).to_string();
+                let notification = crate::governed::announce("/config/changes/config_change_", &change);
                 (vec![ZkOp::set_data(format!("/config/topics/{name}"), config, None), notification], None)
             }
             Request::DeleteTopic { topic } => {

@@ -42,10 +42,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         let lines = twin::describe_history(seed, quick)?;
         return Ok(lines.iter().fold(Outcome::done(), Outcome::say).field("lines", lines));
     }
-    if let Some(program) = program.as_ref().filter(|program| !program.is_file()) {
-        return Err(Failure::usage(format!("{} is not a file", program.display()))
-            .next("give --program the path of a build of zk2kraft"));
-    }
+    let program = crate::own::tested_program(program.as_deref())?;
     let random = || getrandom::u32().map_err(|error| Failure::failed("there is no random seed").why(error.to_string()));
     let options = TwinOptions {
         first_seed: seed.map_or_else(|| random().map(u64::from), Ok)?,
@@ -54,7 +51,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         steps: Some(steps).filter(|steps| !steps.is_empty()),
         replays_max: shrink,
         quick,
-        program: program.map_or_else(crate::own::program, Ok)?,
+        program,
     };
     let report = Interrupt::listen()?.unless_requested(twin::run(&options, shell)).await?;
     if report.failures.is_empty() {

@@ -4,9 +4,10 @@
 //! list, it would tell its own client that it does not exist. librdkafka then drops the connection, and fails the request
 //! that it came for with `_DESTROY_BROKER`.
 
-use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use bytes::{Buf as _, BufMut as _, Bytes};
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use kafka_protocol::protocol::{Decodable as _, Encodable as _};
+use metadata_core::codec::{Reader, put_uvarint};
 
 /// The first version of each: the id of the controller, that of the cluster, the throttle time, and compact encodings.
 const CONTROLLER_SINCE: i16 = 1;
@@ -36,9 +37,9 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
     if brokers.iter().any(|broker| broker.node_id == own.node_id) {
         return None;
     }
-    let mut changed = BytesMut::from(&before[..]);
+    let mut changed = before.to_vec();
     if is_flexible {
-        put_varint(&mut changed, count + 2)
+        put_uvarint(&mut changed, count + 2)
     } else {
         changed.put_u32(count + 1)
     }
@@ -57,7 +58,7 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
         changed.put_i32(own.node_id.0);
     }
     changed.put(rest);
-    Some(changed.freeze())
+    Some(changed.into())
 }
 
 fn take(bytes: &mut Bytes, count: usize) -> Option<Bytes> {
@@ -65,27 +66,15 @@ fn take(bytes: &mut Bytes, count: usize) -> Option<Bytes> {
 }
 
 fn varint(bytes: &mut Bytes) -> Option<u32> {
-    let mut value = 0;
-    for shift in [0, 7, 14] {
-        let byte = bytes.try_get_u8().ok()?;
-        value |= u32::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(value);
-        }
-    }
-    None
-}
-
-fn put_varint(bytes: &mut BytesMut, mut value: u32) {
-    while value >= 0x80 {
-        bytes.put_u8(value.to_le_bytes()[0] | 0x80);
-        value >>= 7;
-    }
-    bytes.put_u8(value.to_le_bytes()[0]);
+    let mut reader = Reader::new(bytes);
+    let (value, length) = (reader.uvarint().ok()?, reader.offset());
+    bytes.advance(length);
+    Some(value)
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::BytesMut;
     use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
     use kafka_protocol::messages::{BrokerId, MetadataResponse, ResponseHeader, TopicName};
     use kafka_protocol::protocol::{HeaderVersion as _, Message as _};

@@ -111,11 +111,7 @@ impl FaultsOptions {
             let next = format!("choose from {}", known.join(", ").replace(" ()", ""));
             return Err(Failure::usage(format!("there is no scenario {unknown}")).next(next));
         }
-        match &self.program {
-            Some(program) if !program.is_file() => Err(Failure::usage(format!("{} is not a file", program.display()))
-                .next("give --program the path of a build of zk2kraft")),
-            _ => Ok(()),
-        }
+        own::tested_program(self.program.as_deref()).map(drop)
     }
 
     fn scenarios(&self, quick: bool) -> impl Iterator<Item = &'static Scenario> {
@@ -127,7 +123,7 @@ impl FaultsOptions {
 }
 
 pub(super) async fn run(lab: &Lab, options: &FaultsOptions, quick: bool) -> Result<Findings, Failure> {
-    let program = options.program.clone().map_or_else(own::program, Ok)?;
+    let program = own::tested_program(options.program.as_deref())?;
     let mut reports = Vec::new();
     for scenario in options.scenarios(quick) {
         lab.note(format_args!("{}:", scenario.name));
