@@ -14,6 +14,7 @@
 //! - [`settings`]: the relevant settings of Kafka's configuration files.
 //! - [`mod@write`]: the one way into the log, past the migration's gate.
 //! - [`channel`]: the requests to brokers in ZooKeeper mode, with a queue and a connection for each.
+//! - [`network`]: the port through which connections are opened and accepted.
 //! - [`kerberos`]: both sides of SASL GSSAPI (feature `kerberos`).
 //! - [`proof`]: whether such a broker works with this controller, according to its own behaviour.
 //!
@@ -32,6 +33,7 @@ mod golden;
 #[cfg(any(feature = "kerberos", feature = "tls"))]
 mod java_regex;
 pub mod kerberos;
+pub mod network;
 mod principal;
 pub mod proof;
 mod scram_hash;

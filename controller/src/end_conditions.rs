@@ -4,16 +4,15 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use metadata_core::image::MetadataImage;
-use metadata_core::log::MetadataLog as _;
 use migration::finalization::{FinalizationCheck, FinalizeOptions};
-use store_kraft::KraftLog;
+use store_kraft::QuorumLog;
 
 use crate::roll::Restarts;
 use crate::settings::SettingsCheck;
 
 /// The controllers have the brokers' settings, and every restarted broker has shown that it still has its messages.
 pub(crate) struct EndConditions {
-    pub(crate) log: Arc<KraftLog>,
+    pub(crate) log: Arc<dyn QuorumLog>,
     /// `None` if this controller serves no brokers.
     pub(crate) brokers: Option<(Arc<SettingsCheck>, Arc<Restarts>)>,
 }
@@ -25,7 +24,7 @@ impl FinalizationCheck for EndConditions {
         let Some((settings, restarts)) = &self.brokers else {
             return cannot_ask(&image).filter(|_| !despite_brokers).into_iter().collect();
         };
-        let mut objections = settings.blockers(&self.log, despite_brokers).await;
+        let mut objections = settings.blockers(&*self.log, despite_brokers).await;
         objections.extend(restarts.compare_end_offsets(&image).await.objection(despite_brokers));
         objections
     }

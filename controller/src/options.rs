@@ -6,7 +6,8 @@ use broker_service::channel::{ChannelSecurity, ControllerSettings};
 use broker_service::serve::{Advertised, AmongBrokers};
 use broker_service::settings::ServingSettings;
 use broker_service::wire::ListenerSecurity;
-use metadata_core::metadata_version::MetadataVersion;
+use metadata_core::controllers::ControllerAnnouncement;
+use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use store_kraft::{KraftLogOptions, PeerOptions};
 use store_zk::client::ZkConnector;
 use store_zk::client::config::ZkSettings;
@@ -14,7 +15,7 @@ use store_zk::client::config::ZkSettings;
 use crate::DataDir;
 use crate::hand_over::Successor;
 use crate::interceptor::Interceptor;
-use crate::process::announcement;
+use crate::process::enabled;
 
 /// The options of a controller, besides its directory.
 #[derive(Clone)]
@@ -68,10 +69,21 @@ impl ControllerOptions {
         }
     }
 
+    /// What a controller with these options tells the others about itself.
+    pub fn announcement(&self) -> ControllerAnnouncement {
+        ControllerAnnouncement {
+            migration_enabled: enabled(&self.settings),
+            metadata_versions: MetadataVersionRange::production(),
+            zookeeper_fingerprint: Some(self.settings.fingerprint()),
+            zookeeper_reachable: None,
+            settings: self.brokers.as_ref().map(|brokers| brokers.agreed.file.cluster.summary()).unwrap_or_default(),
+        }
+    }
+
     /// How the log in `data_dir` is opened.
     pub(crate) fn log_options(&self, data_dir: &DataDir) -> KraftLogOptions {
         let mut options = KraftLogOptions::new(&data_dir.path, data_dir.node_id, &data_dir.cluster_id);
-        options.announcement = announcement(&self.settings, self.brokers.as_ref());
+        options.announcement = self.announcement();
         options.peers = self.peers.clone();
         options
     }

@@ -12,19 +12,17 @@ use broker_service::serve::{AmongBrokers, BrokerService, ServeOptions, Serving, 
 use broker_service::write::{MetadataWriter, Turns};
 use fencing::Quorum;
 use kafka_config::definitions::ConfigDefs;
-use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::error::{Error, ErrorKind, Outcome};
 use metadata_core::id::{NodeId, TimestampMs};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{Fence, ZkWatermark};
-use metadata_core::log::MetadataLog as _;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use metadata_core::record::ZkMigrationState;
 use migration::finalization::{Finalization, FinalizeOptions};
 use migration::gate::{DivergenceBudget, Gate, GateStatus};
 use migration::propagate::BrokerChannel;
 use migration::{Held, Migration, MigrationHandle, MigrationOptions, Ports, State, Status};
-use store_kraft::{Attended, KraftLog};
+use store_kraft::{Attended, KraftLog, QuorumLog};
 use store_zk::client::ZkConnector;
 use store_zk::client::config::ZkSettings;
 use store_zk::project::Projector;
@@ -48,7 +46,7 @@ use crate::failure::Failure;
 use crate::hand_over::quorum_seal::open_again;
 use crate::hand_over::{HandedOver, Successor};
 use crate::monitoring::Scrapers;
-use crate::options::{ControllerOptions, ServeBrokers};
+use crate::options::ControllerOptions;
 use crate::quorum::{QuorumReport, lead, members_unchanged, why_nobody_leads};
 use crate::report::chronicle::Chronicle;
 use crate::report::measured::Measured;
@@ -110,18 +108,8 @@ fn store_options(
 }
 
 /// This controller's migration flag: on, unless the configuration turns it off.
-fn enabled(settings: &ZkSettings) -> bool {
+pub(crate) fn enabled(settings: &ZkSettings) -> bool {
     settings.migration_enable.unwrap_or(true)
-}
-
-pub(crate) fn announcement(settings: &ZkSettings, brokers: Option<&ServeBrokers>) -> ControllerAnnouncement {
-    ControllerAnnouncement {
-        migration_enabled: enabled(settings),
-        metadata_versions: MetadataVersionRange::production(),
-        zookeeper_fingerprint: Some(settings.fingerprint()),
-        zookeeper_reachable: None,
-        settings: brokers.map(|brokers| brokers.agreed.file.cluster.summary()).unwrap_or_default(),
-    }
 }
 
 /// Why a data directory was not opened. `of_several`: it belongs to one of several controllers.
@@ -149,9 +137,15 @@ pub(crate) fn not_opened(error: Error, path: &Path, of_several: bool) -> Failure
     Failure::from(error).while_doing(format!("can't open the data directory {path}")).next(step)
 }
 
+/// Refuses a data directory that was rolled back or handed over. `of_several`: it belongs to one of several controllers.
+fn check_not_ended(path: &Path, of_several: bool) -> Result<(), Failure> {
+    Seal::check(path, of_several)?;
+    HandedOver::check(path)
+}
+
 /// A running controller.
 pub struct Controller {
-    pub(crate) log: Arc<KraftLog>,
+    pub(crate) log: Arc<dyn QuorumLog>,
     pub(crate) store: Arc<ZkStore>,
     pub(crate) measured: Arc<Measured>,
     pub(crate) handle: MigrationHandle,
@@ -196,14 +190,39 @@ impl Controller {
     /// be written to ZooKeeper; or it is to serve a cluster with access control entries, and
     /// `authorizer.class.name` is not set.
     pub async fn start(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
-        Seal::check(&data_dir.path, options.peers.is_some())?;
-        HandedOver::check(&data_dir.path)?;
+        check_not_ended(&data_dir.path, options.peers.is_some())?;
         Self::open(options, data_dir).await
+    }
+
+    /// [`Self::start`] on a log that is open already, and announces [`ControllerOptions::announcement`]. Only small files
+    /// are kept in `data_dir`, and [`ControllerOptions::peers`] is not used.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_on(
+        log: Arc<dyn QuorumLog>,
+        options: ControllerOptions,
+        data_dir: DataDir,
+    ) -> Result<Self, Failure> {
+        check_not_ended(&data_dir.path, log.quorum().members.len() > 1)?;
+        Self::run_on(log, options, data_dir).await
     }
 
     /// [`Self::start`] for the rollback itself: also in a directory that a rollback has sealed.
     pub(crate) async fn open(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
-        let log_options = options.log_options(&data_dir);
+        let opened = KraftLog::open(options.log_options(&data_dir)).await;
+        let log = opened.map_err(|error| not_opened(error, &data_dir.path, options.peers.is_some()))?;
+        let recovery = log.recovery();
+        for damage in [&recovery.torn_raft_log, &recovery.torn_kafka_log].into_iter().flatten() {
+            tracing::info!("{damage}: it was cut off, and nothing that was acknowledged is lost");
+        }
+        if let Some(reason) = &recovery.cache {
+            tracing::warn!("the cache in the data directory is rebuilt: {reason}");
+        }
+        Self::run_on(Arc::new(log), options, data_dir).await
+    }
+
+    async fn run_on(log: Arc<dyn QuorumLog>, options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
         let ControllerOptions {
             connector,
             settings,
@@ -213,7 +232,7 @@ impl Controller {
             accepts_loss,
             inter_broker_protocol,
             deletions_share_max,
-            peers,
+            peers: _,
             brokers,
             serving: answering,
             successor,
@@ -223,16 +242,6 @@ impl Controller {
             Some(interceptor) => interceptor.connector(connector),
             None => connector,
         };
-        let of_several = peers.is_some();
-        let opened = KraftLog::open(log_options).await;
-        let log = opened.map_err(|error| not_opened(error, &data_dir.path, of_several))?;
-        let recovery = log.recovery();
-        for damage in [&recovery.torn_raft_log, &recovery.torn_kafka_log].into_iter().flatten() {
-            tracing::info!("{damage}: it was cut off, and nothing that was acknowledged is lost");
-        }
-        if let Some(reason) = &recovery.cache {
-            tracing::warn!("the cache in the data directory is rebuilt: {reason}");
-        }
         let secret = secret_of(&settings);
         let settings_check = brokers.as_ref().map(|brokers| Arc::new(SettingsCheck::new(brokers)));
         let checked = async {
@@ -260,8 +269,7 @@ impl Controller {
         };
         // A log that already has a metadata version keeps it.
         let metadata_version = log.image().features().metadata_version().unwrap_or(metadata_version);
-        let log = Arc::new(log);
-        let quorum = Arc::<KraftLog>::clone(&log);
+        let quorum = Arc::<dyn QuorumLog>::clone(&log);
         let among_brokers = brokers.as_ref().and_then(|brokers| brokers.among_brokers.as_ref());
         let takes_over = among_brokers.is_some();
         let found_at = among_brokers.iter().flat_map(|among_brokers| among_brokers.listeners.keys().cloned()).collect();
@@ -284,24 +292,24 @@ impl Controller {
             .map(|it| Arc::new(Restarts::new(it.channel.clone(), it.inter_broker_listener.clone(), log.raft_dir())));
         let conditions = EndConditions { log: Arc::clone(&log), brokers: settings_check.clone().zip(restarts.clone()) };
         let mut ports = Ports {
-            log: Arc::<KraftLog>::clone(&log),
+            log: Arc::<dyn QuorumLog>::clone(&log),
             zookeeper: Arc::<Measured>::clone(&measured),
             projection: Arc::<ZkStore>::clone(&store),
-            controllers: Box::new(log.controllers()),
+            controllers: log.controllers(),
             broker_ids: Box::new(store.broker_ids()),
             assigned_replicas: Arc::new(Assigned(Arc::clone(&store))),
             channel: channel.map(|channel| Arc::new(channel) as Arc<dyn BrokerChannel>),
             finalization_check: Some(Arc::new(conditions)),
         };
         let owed = (looked == SecretCheck::NotYet).then(|| SecretOwed {
-            log: Arc::<KraftLog>::clone(&log),
+            log: Arc::<dyn QuorumLog>::clone(&log),
             secret,
             connector: Arc::clone(&connector),
             fits: AtomicBool::new(false),
         });
         let lists = brokers
             .is_some()
-            .then(|| EveryList::new(Arc::<KraftLog>::clone(&log), Arc::clone(&connector), settings.clone()));
+            .then(|| EveryList::new(Arc::<dyn QuorumLog>::clone(&log), Arc::clone(&connector), settings.clone()));
         ports.zookeeper = Arc::new(CheckedFirst { inner: ports.zookeeper, secret: owed, lists });
         if let Some(interceptor) = &interceptor {
             ports = interceptor.ports(ports);
@@ -342,17 +350,21 @@ impl Controller {
         let opens_again = HandedOver::read(&data_dir.path)?.is_some_and(|noted| noted.taken_back);
         let sealed =
             follow_seal(Arc::clone(&log), data_dir.path.clone(), over.clone(), Arc::clone(&turns.closed), opens_again);
-        let following_seal = log.attend("following the log's seal", sealed);
-        let opening_again = opens_again
-            .then(|| log.attend("opening the log again", open_again(Arc::clone(&log), data_dir.path.clone())));
-        let (status, followed, fed) = (handle.watch(), Arc::<KraftLog>::clone(&log), gate.clone());
-        // This ends with the migration or the log.
-        let feeding_gate = log.attend("feeding the gate", async move {
-            let ended = fed.follow(status, followed).await;
-            tracing::debug!(%ended, "nothing feeds the gate any more");
+        let following_seal = log.attend("following the log's seal", Box::pin(sealed));
+        let opening_again = opens_again.then(|| {
+            log.attend("opening the log again", Box::pin(open_again(Arc::clone(&log), data_dir.path.clone())))
         });
+        let (status, followed, fed) = (handle.watch(), Arc::<dyn QuorumLog>::clone(&log), gate.clone());
+        // This ends with the migration or the log.
+        let feeding_gate = log.attend(
+            "feeding the gate",
+            Box::pin(async move {
+                let ended = fed.follow(status, followed).await;
+                tracing::debug!(%ended, "nothing feeds the gate any more");
+            }),
+        );
         // A rollback keeps brokers from changing anything, as it does operators.
-        let writer = MetadataWriter::new(Arc::<KraftLog>::clone(&log), gate.clone(), turns.clone());
+        let writer = MetadataWriter::new(Arc::<dyn QuorumLog>::clone(&log), gate.clone(), turns.clone());
         let committing = Arc::clone(&log);
         let writer = writer.sharing_settings(handle.clone(), takes_over).committing_watermarks(Arc::new(move |end| {
             let log = Arc::clone(&committing);
@@ -362,11 +374,12 @@ impl Controller {
         admin.topics.controller = Some(data_dir.node_id);
         admin.controllers = brokers.iter().flat_map(|brokers| brokers.advertised.keys().copied()).collect();
         let rules = Rules { admin: admin.clone(), serves: brokers.is_some() };
-        let observing = restarts
+        let observing = restarts.clone().map(|restarts| {
+            log.attend("observing the brokers", Box::pin(restarts.observe(Arc::<dyn QuorumLog>::clone(&log))))
+        });
+        let comparing_settings = settings_check
             .clone()
-            .map(|restarts| log.attend("observing the brokers", restarts.observe(Arc::<KraftLog>::clone(&log))));
-        let comparing_settings =
-            settings_check.clone().map(|check| log.attend("comparing settings", check.watch(Arc::clone(&log))));
+            .map(|check| log.attend("comparing settings", Box::pin(check.watch(Arc::clone(&log)))));
         let serving = match brokers {
             Some(brokers) => {
                 let (ordered, compared) = (Arc::clone(&log), Arc::clone(&log));
@@ -377,18 +390,19 @@ impl Controller {
                     migration_enable: enabled(&settings),
                     broker_session: answering.broker_session,
                     admin,
+                    network: brokers.channel.network(),
                     security: brokers.security,
                     limits: answering.limits,
                     among_brokers: brokers.among_brokers,
                     deliveries,
                     left_out: Arc::new(move || {
-                        Standing::of(&ordered).map(|it| it.left_alone(&ordered.image())).unwrap_or_default()
+                        Standing::of(&*ordered).map(|it| it.left_alone(&ordered.image())).unwrap_or_default()
                     }),
                     uncompared: Arc::new(move || {
-                        Standing::uncompared_brokers(&compared).into_iter().map(NodeId).collect()
+                        Standing::uncompared_brokers(&*compared).into_iter().map(NodeId).collect()
                     }),
                 };
-                let observed = Arc::<KraftLog>::clone(&log);
+                let observed = Arc::<dyn QuorumLog>::clone(&log);
                 let serving = Serving::start(observed, handle.clone(), writer.clone(), &brokers.listen, options).await;
                 let (serving, following) = serving.map_err(|error| {
                     let flag = match &error.in_place_of {
@@ -402,7 +416,7 @@ impl Controller {
                     };
                     Failure::failed("can't listen for brokers").because(&error).next(step)
                 })?;
-                Some((serving, log.attend("following the brokers", following)))
+                Some((serving, log.attend("following the brokers", Box::pin(following))))
             }
             None => None,
         };
@@ -416,7 +430,8 @@ impl Controller {
             interceptor,
             over,
         };
-        let finishing = log.attend("finishing a rollback", giving_back.clone().finish_interrupted_rollbacks());
+        let finishing =
+            log.attend("finishing a rollback", Box::pin(giving_back.clone().finish_interrupted_rollbacks()));
         let verdict = Arc::new(watch::Sender::new(None));
         let takeover = serving.as_ref().filter(|_| takes_over).map(|(serving, _)| Takeover {
             own: data_dir.node_id,
@@ -426,7 +441,8 @@ impl Controller {
             giving_back: giving_back.clone(),
             verdict: Arc::clone(&verdict),
         });
-        let taking_over = takeover.map(|takeover| log.attend("seeing a takeover through", takeover.see_through()));
+        let taking_over =
+            takeover.map(|takeover| log.attend("seeing a takeover through", Box::pin(takeover.see_through())));
         Ok(Self {
             takeover: taking_over.is_some().then_some(verdict),
             giving_back,
@@ -665,7 +681,7 @@ impl Controller {
     /// # Errors
     /// The change breaks a rule, or can't be made now.
     pub async fn change(&self, change: &Change) -> Result<ChangesMade, Failure> {
-        lead(&self.log).await?;
+        lead(&*self.log).await?;
         changes::ready(self.log.as_ref()).await?;
         let there = |image: &MetadataImage| match self.rules.serves {
             true => alive(&self.handle, image),
@@ -680,7 +696,7 @@ impl Controller {
     /// The first change that failed.
     #[cfg(feature = "random-changes")]
     pub async fn random_changes(&self, count: u64, seed: u64, reporter: &Reporter) -> Result<ChangesMade, Failure> {
-        lead(&self.log).await?;
+        lead(&*self.log).await?;
         if self.takeover.is_some() {
             return Err(Failure::failed(
                 "no random changes can be made: these controllers were started with --one-restart",
@@ -697,7 +713,7 @@ impl Controller {
     /// # Errors
     /// This controller does not lead, the other can't be reached or refuses, or it is not known whether it was added.
     pub async fn add_voter(&self, id: NodeId, address: &str) -> Result<QuorumReport, Failure> {
-        lead(&self.log).await?;
+        lead(&*self.log).await?;
         self.log.add_voter(id, address).await.map_err(members_unchanged)?;
         Ok(self.quorum())
     }
@@ -707,7 +723,7 @@ impl Controller {
     /// # Errors
     /// This controller does not lead, it is not a member or the only voter, or it is not known whether it was removed.
     pub async fn remove_voter(&self, id: NodeId) -> Result<QuorumReport, Failure> {
-        lead(&self.log).await?;
+        lead(&*self.log).await?;
         self.log.remove_voter(id).await.map_err(members_unchanged)?;
         Ok(self.quorum())
     }
@@ -738,7 +754,7 @@ impl Controller {
     }
 
     async fn finalize_with(&self, options: FinalizeOptions) -> Result<FinalizeReport, Failure> {
-        lead(&self.log).await?;
+        lead(&*self.log).await?;
         if !self.is_proved() {
             return Err(Failure::blocked(
                 "the migration can't be finalized yet: the brokers have not shown that they work with the new \
@@ -788,7 +804,7 @@ impl Controller {
     /// # Errors
     /// Dual-write is not running, or ZooKeeper can't be accessed. A difference is not an error.
     pub async fn verify(&self, showing: Showing, reporter: &Reporter) -> Result<VerifyReport, Failure> {
-        lead(&self.log).await?;
+        lead(&*self.log).await?;
         let mut held = self.held_for_comparison().await?;
         let zookeeper = Compared { store: &self.store, connector: self.connector.as_ref(), settings: &self.settings };
         let everything = Showing { differences_max: showing.differences_max.max(CHANGING_MAX), ..showing };
@@ -832,7 +848,7 @@ impl Controller {
     /// # Errors
     /// Dual-write is not running, or ZooKeeper can't be accessed.
     pub async fn mend(&self) -> Result<SyncedReport, Failure> {
-        lead(&self.log).await?;
+        lead(&*self.log).await?;
         self.store.request_repair_after_restore();
         let mended = timeout(MEND_MAX, self.handle.mend()).await.unwrap_or_else(|_| {
             let message = format!("it took longer than {} minutes", MEND_MAX.as_secs() / 60);

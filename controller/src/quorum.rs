@@ -7,9 +7,8 @@ use std::time::Duration;
 use fencing::{FixedQuorum, Quorum, QuorumIdentity};
 use metadata_core::error::{Error, ErrorKind, Outcome};
 use metadata_core::id::NodeId;
-use metadata_core::log::MetadataLog as _;
 use serde::{Deserialize, Serialize};
-use store_kraft::{KraftLog, QuorumMember, QuorumSeal, QuorumStatus};
+use store_kraft::{QuorumLog, QuorumMember, QuorumSeal, QuorumStatus};
 use tokio::time::timeout;
 
 use crate::directory::data_dir::DataDir;
@@ -185,7 +184,7 @@ pub(crate) fn why_nobody_leads(status: &QuorumStatus) -> Option<String> {
 ///
 /// # Errors
 /// Another controller leads, which is named, or there has been no leader for too long, with the reason.
-pub(crate) async fn lead(log: &KraftLog) -> Result<(), Failure> {
+pub(crate) async fn lead(log: &dyn QuorumLog) -> Result<(), Failure> {
     let waiting = async {
         let mut now = log.leadership(None).await?;
         loop {
@@ -193,7 +192,7 @@ pub(crate) async fn lead(log: &KraftLog) -> Result<(), Failure> {
                 return Ok(());
             }
             // A controller that was just elected becomes active in a moment.
-            if let Some(leader) = now.leader.filter(|leader| *leader != log.options().node_id) {
+            if let Some(leader) = now.leader.filter(|leader| *leader != log.node_id()) {
                 return Err(led_by(leader, &log.quorum()));
             }
             now = log.leadership(Some(now)).await?;
@@ -213,9 +212,9 @@ pub(crate) async fn lead(log: &KraftLog) -> Result<(), Failure> {
 ///
 /// # Errors
 /// As [`lead`].
-pub(crate) async fn leads(log: &KraftLog) -> Result<bool, Failure> {
+pub(crate) async fn leads(log: &dyn QuorumLog) -> Result<bool, Failure> {
     let now = log.leadership(None).await?;
-    if log.is_sealed() && now.leader == Some(log.options().node_id) {
+    if log.seal().is_some_and(QuorumSeal::is_closing) && now.leader == Some(log.node_id()) {
         return Ok(now.active);
     }
     lead(log).await.map(|()| true)

@@ -18,6 +18,12 @@ impl Attended {
     }
 }
 
+impl From<AbortHandle> for Attended {
+    fn from(task: AbortHandle) -> Self {
+        Self(task)
+    }
+}
+
 impl Drop for Attended {
     fn drop(&mut self) {
         self.end();

@@ -67,6 +67,7 @@ mod peer;
 #[cfg(feature = "tls")]
 pub mod pem;
 mod quorum;
+mod quorum_log;
 mod raftlog;
 mod sealed;
 mod sidecar;
@@ -83,6 +84,7 @@ pub use options::{
 pub use quorum::propose::Commits;
 pub use quorum::status::{QuorumMember, QuorumStatus};
 pub use quorum::types::{QuorumSeal, StandingOrder};
+pub use quorum_log::{QuorumLog, Task};
 
 #[cfg(test)]
 mod full_disk;

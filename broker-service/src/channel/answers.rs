@@ -9,13 +9,13 @@ use kafka_config::SecurityProtocol;
 use kafka_protocol::messages::{ApiVersionsRequest, SaslHandshakeRequest};
 use metadata_core::id::NodeId;
 use metadata_core::image::Endpoint;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::link::Link;
 use super::trouble::Trouble;
 use crate::convert::text;
 use crate::error::KafkaError;
+use crate::network::Network;
 use crate::wire::Stream;
 
 /// A listener that takes longer counts as not answering.
@@ -64,21 +64,21 @@ impl ListenerAnswer {
 }
 
 /// Tries the listener at this address.
-pub async fn try_listener(endpoint: &Endpoint) -> ListenerAnswer {
+pub async fn try_listener(network: &dyn Network, endpoint: &Endpoint) -> ListenerAnswer {
     let mut answer = ListenerAnswer::default();
     let late = |_| Err(Trouble::Passing(format!("it did not answer within {} s", ANSWERED_WITHIN.as_secs())));
-    let tried = timeout(ANSWERED_WITHIN, answer.fill(endpoint)).await.unwrap_or_else(late);
+    let tried = timeout(ANSWERED_WITHIN, answer.fill(network, endpoint)).await.unwrap_or_else(late);
     answer.refusal = tried.err().map(|trouble| trouble.to_string());
     answer
 }
 
 impl ListenerAnswer {
-    async fn fill(&mut self, endpoint: &Endpoint) -> Result<(), Trouble> {
+    async fn fill(&mut self, network: &dyn Network, endpoint: &Endpoint) -> Result<(), Trouble> {
         let number = endpoint.security_protocol;
         let protocol = SecurityProtocol::of_number(number)
             .ok_or_else(|| Trouble::Passing(format!("its security protocol {number} is not known")))?;
-        let tcp = TcpStream::connect((endpoint.host.as_str(), endpoint.port)).await?;
-        let stream = if protocol.tls { self.over_tls(tcp, &endpoint.host).await? } else { Box::new(tcp) };
+        let tcp = network.connect(&endpoint.host, endpoint.port).await?;
+        let stream = if protocol.tls { self.over_tls(tcp, &endpoint.host).await? } else { tcp };
         let mut link = Link::new(stream);
         let versions = link.ask(&ApiVersionsRequest::default(), 0, NodeId::NONE, ANSWER_BYTES_MAX).await?;
         if let Some(error) = KafkaError::of_code(versions.error_code) {
@@ -93,7 +93,7 @@ impl ListenerAnswer {
     }
 
     #[cfg(feature = "tls")]
-    async fn over_tls(&mut self, tcp: TcpStream, host: &str) -> Result<Box<dyn Stream>, Trouble> {
+    async fn over_tls(&mut self, tcp: Box<dyn Stream>, host: &str) -> Result<Box<dyn Stream>, Trouble> {
         let (stream, certificate) = super::tls::look(tcp, host).await?;
         self.certificate = certificate;
         Ok(stream)
@@ -101,7 +101,7 @@ impl ListenerAnswer {
 
     #[cfg(not(feature = "tls"))]
     #[expect(clippy::unused_async, reason = "as with the feature")]
-    async fn over_tls(&mut self, _: TcpStream, _: &str) -> Result<Box<dyn Stream>, Trouble> {
+    async fn over_tls(&mut self, _: Box<dyn Stream>, _: &str) -> Result<Box<dyn Stream>, Trouble> {
         Err(Trouble::Passing(crate::not_compiled_in("TLS towards brokers").to_string()))
     }
 }

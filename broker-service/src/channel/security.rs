@@ -9,7 +9,6 @@ use kafka_config::SecurityProtocol;
 use metadata_core::error::Result;
 use metadata_core::id::NodeId;
 use metadata_core::image::Endpoint;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::link::Link;
@@ -18,6 +17,7 @@ use super::sasl::{Login, OAuthLogin, SaslCredentials, Tokens, authenticate};
 use super::tls::BrokerTls;
 use super::trouble::Trouble;
 use crate::kerberos::{Initiator, KeytabLogin};
+use crate::network::{Network, Tcp};
 use crate::wire::Stream;
 
 /// A connection to a broker is established within this time.
@@ -57,9 +57,22 @@ pub struct ChannelSecurity {
     #[cfg(feature = "tls")]
     unnamed_tls: Option<BrokerTls>,
     sasl: Option<Login>,
+    /// `None` for TCP.
+    network: Option<Arc<dyn Network>>,
 }
 
 impl ChannelSecurity {
+    /// Over another network than TCP.
+    #[must_use]
+    pub fn over(self, network: Arc<dyn Network>) -> Self {
+        Self { network: Some(network), ..self }
+    }
+
+    /// The network in which brokers are reached.
+    pub fn network(&self) -> Arc<dyn Network> {
+        self.network.clone().unwrap_or_else(|| Arc::new(Tcp))
+    }
+
     /// With TLS, for listeners of the security protocols SSL and SASL_SSL.
     ///
     /// # Errors
@@ -149,6 +162,7 @@ impl ChannelSecurity {
             return Err(lacks(protocol, &crate::not_compiled_in("TLS towards brokers").to_string()));
         }
         let security = ConnectionSecurity {
+            network: self.network(),
             endpoint,
             #[cfg(feature = "tls")]
             tls,
@@ -160,6 +174,7 @@ impl ChannelSecurity {
 
 /// The credentials for one broker.
 pub(super) struct ConnectionSecurity<'a> {
+    network: Arc<dyn Network>,
     endpoint: &'a Endpoint,
     #[cfg(feature = "tls")]
     tls: Option<&'a BrokerTls>,
@@ -188,17 +203,12 @@ impl ConnectionSecurity<'_> {
         format!("no connection to {}:{}", self.endpoint.host, self.endpoint.port)
     }
 
-    async fn reached(&self) -> std::result::Result<TcpStream, Trouble> {
-        let connecting = TcpStream::connect((self.endpoint.host.as_str(), self.endpoint.port));
-        let tcp = match timeout(CONNECTED_WITHIN, connecting).await {
-            Ok(connected) => connected.map_err(|error| format!("{}: {error}", self.nowhere()))?,
-            Err(_) => {
-                let limit = CONNECTED_WITHIN.as_secs();
-                return Err(Trouble::Passing(format!("{} within {limit} s", self.nowhere())));
-            }
-        };
-        tcp.set_nodelay(true)?;
-        Ok(tcp)
+    async fn reached(&self) -> std::result::Result<Box<dyn Stream>, Trouble> {
+        let connecting = self.network.connect(&self.endpoint.host, self.endpoint.port);
+        match timeout(CONNECTED_WITHIN, connecting).await {
+            Ok(connected) => Ok(connected.map_err(|error| format!("{}: {error}", self.nowhere()))?),
+            Err(_) => Err(Trouble::Passing(format!("{} within {} s", self.nowhere(), CONNECTED_WITHIN.as_secs()))),
+        }
     }
 
     async fn encrypted(&self) -> std::result::Result<Box<dyn Stream>, Trouble> {
@@ -206,12 +216,12 @@ impl ConnectionSecurity<'_> {
         self.encrypted_over(tcp).await.map_err(|trouble| trouble.during(&self.nowhere()))
     }
 
-    async fn encrypted_over(&self, tcp: TcpStream) -> std::result::Result<Box<dyn Stream>, Trouble> {
+    async fn encrypted_over(&self, tcp: Box<dyn Stream>) -> std::result::Result<Box<dyn Stream>, Trouble> {
         #[cfg(feature = "tls")]
         if let Some(tls) = self.tls {
             return tls.connect(tcp, &self.endpoint.host).await;
         }
-        Ok(Box::new(tcp))
+        Ok(tcp)
     }
 }
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use metadata_core::error::Result;
 use store_kraft::pem::{self, FromFiles, unusable};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -65,7 +64,11 @@ impl BrokerTls {
         Ok(TlsConnector::from(Arc::new(config)))
     }
 
-    pub(super) async fn connect(&self, tcp: TcpStream, host: &str) -> std::result::Result<Box<dyn Stream>, Trouble> {
+    pub(super) async fn connect(
+        &self,
+        tcp: Box<dyn Stream>,
+        host: &str,
+    ) -> std::result::Result<Box<dyn Stream>, Trouble> {
         Ok(Box::new(shaken(&self.connector.now(), tcp, host, self.verify_host).await?))
     }
 }
@@ -73,10 +76,10 @@ impl BrokerTls {
 /// Completes a handshake.
 async fn shaken(
     connector: &TlsConnector,
-    tcp: TcpStream,
+    tcp: Box<dyn Stream>,
     host: &str,
     verify_host: bool,
-) -> std::result::Result<TlsStream<TcpStream>, Trouble> {
+) -> std::result::Result<TlsStream<Box<dyn Stream>>, Trouble> {
     let bare = host.trim_start_matches('[').trim_end_matches(']').to_owned();
     let name = match ServerName::try_from(bare) {
         Ok(name) => name,
@@ -91,7 +94,7 @@ async fn shaken(
 /// Completes a handshake with a server to see how it answers, whatever its certificate is. Returns the stream, and the
 /// certificate. No secret may be sent over such a stream.
 pub(super) async fn look(
-    tcp: TcpStream,
+    tcp: Box<dyn Stream>,
     host: &str,
 ) -> std::result::Result<(Box<dyn Stream>, Option<Vec<u8>>), Trouble> {
     let provider = pem::provider();

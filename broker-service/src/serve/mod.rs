@@ -45,6 +45,7 @@ use crate::convert::node;
 use crate::decide::authorize::{Action, Operation};
 use crate::decide::failed_directories::offline_partitions;
 use crate::error::KafkaError;
+use crate::network::Network;
 use crate::proof::{Acts, Evidence, PartitionNames};
 use crate::wire::{
     self, Caller, ClientLogin, Forwarded, ListenerLimits, ListenerPort, ListenerSecurity, Request, Response, Service,
@@ -83,6 +84,8 @@ pub struct ServeOptions {
     pub broker_session: Duration,
     /// Authorization and defaults for clients' requests.
     pub admin: AdminOptions,
+    /// The network in which it listens.
+    pub network: Arc<dyn Network>,
     /// How the listener is secured.
     pub security: ListenerSecurity,
     /// The limits for connections.
@@ -410,10 +413,10 @@ impl Serving {
         options: ServeOptions,
     ) -> Result<(Self, impl Future<Output = ()> + Send + 'static), NotListening> {
         let (security, limits, among) = (options.security.clone(), options.limits, options.among_brokers.clone());
-        let node_id = options.node_id;
+        let (node_id, network) = (options.node_id, Arc::clone(&options.network));
         let service = Arc::new(BrokerService::new(log, migration, writer, options));
         let asked = || Arc::<BrokerService>::clone(&service);
-        let port = wire::listen(listen, asked(), limits, security).await;
+        let port = wire::listen(&*network, listen, asked(), limits, security).await;
         let port = port.map_err(|reason| NotListening { address: listen.to_owned(), in_place_of: None, reason })?;
         let (address, mut ports) = (port.address, vec![port]);
         for (name, ListenerAmongBrokers { endpoint, security, by_certificate }) in
@@ -428,7 +431,8 @@ impl Serving {
                 (false, true) => ClientLogin::Sasl,
                 (false, false) => ClientLogin::None,
             };
-            let port = wire::listen_among_brokers(&at, asked(), limits, security.clone(), login, neighbours).await;
+            let port =
+                wire::listen_among_brokers(&*network, &at, asked(), limits, security.clone(), login, neighbours).await;
             ports.push(port.map_err(|reason| NotListening { address: at, in_place_of: Some(name.clone()), reason })?);
         }
         let running = Arc::clone(&service);

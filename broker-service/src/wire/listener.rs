@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use super::connection::{Caller, Exchange, Service, converse};
+use super::connection::{Caller, Exchange, Service, Stream, converse};
 use super::login::OwnLogin;
 use super::places::{Place, Places};
 use super::relay::{Neighbours, answer_alone, relay};
 use super::security::ListenerSecurity;
+use crate::network::{Listener, Network};
 use crate::principal::Principal;
 
 /// The limits for connections, named after Kafka's settings. Kafka's defaults are unlimited, because its brokers serve
@@ -55,12 +55,13 @@ pub struct ListenerPort {
 /// # Errors
 /// The address can't be resolved, or is in use.
 pub async fn listen(
+    network: &dyn Network,
     address: &str,
     service: Arc<dyn Service>,
     limits: ListenerLimits,
     security: ListenerSecurity,
 ) -> io::Result<ListenerPort> {
-    open(address, service, limits, Manner { security, among: None }).await
+    open(network, address, service, limits, Manner { security, among: None }).await
 }
 
 /// As [`listen`], but acts as one of the brokers: requests that are not for a controller are relayed to one of the
@@ -71,6 +72,7 @@ pub async fn listen(
 /// # Errors
 /// As [`listen`].
 pub async fn listen_among_brokers(
+    network: &dyn Network,
     address: &str,
     service: Arc<dyn Service>,
     limits: ListenerLimits,
@@ -78,7 +80,8 @@ pub async fn listen_among_brokers(
     login: ClientLogin,
     neighbours: Arc<dyn Neighbours>,
 ) -> io::Result<ListenerPort> {
-    open(address, service, limits, Manner { security, among: Some(AmongNeighbours { login, neighbours }) }).await
+    open(network, address, service, limits, Manner { security, among: Some(AmongNeighbours { login, neighbours }) })
+        .await
 }
 
 /// How connections are handled.
@@ -131,19 +134,20 @@ impl Manner {
 }
 
 async fn open(
+    network: &dyn Network,
     address: &str,
     service: Arc<dyn Service>,
     limits: ListenerLimits,
     manner: Manner,
 ) -> io::Result<ListenerPort> {
-    let listener = TcpListener::bind(address).await?;
-    let address = listener.local_addr()?;
+    let listener = network.listen(address).await?;
+    let address = listener.address()?;
     let mut accepting = JoinSet::new();
     accepting.spawn(accept(listener, service, limits, manner));
     Ok(ListenerPort { address, _accepting: accepting })
 }
 
-async fn accept(listener: TcpListener, service: Arc<dyn Service>, limits: ListenerLimits, manner: Manner) {
+async fn accept(mut listener: Box<dyn Listener>, service: Arc<dyn Service>, limits: ListenerLimits, manner: Manner) {
     let places = Arc::new(Places::default());
     let mut connections = JoinSet::new();
     loop {
@@ -179,14 +183,13 @@ async fn accept(listener: TcpListener, service: Arc<dyn Service>, limits: Listen
 
 /// Returns why the connection ended, if it did not end normally.
 async fn serve(
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     address: SocketAddr,
     service: &Arc<dyn Service>,
     manner: &Manner,
     idle_max: Duration,
     place: &Place,
 ) -> Result<(), String> {
-    stream.set_nodelay(true).map_err(|error| error.to_string())?;
     let caller = |principal| Caller { address, principal, token_authenticated: false, client_id: String::new() };
     #[cfg(feature = "tls")]
     if let Some(tls) = &manner.security.tls {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use broker_service::network::Tcp;
 use broker_service::wire::{
     Caller, ClientCertificates, ListenerFiles, ListenerLimits, ListenerPort, ListenerSecurity, Request, Response,
     Service, listen,
@@ -47,7 +48,7 @@ impl Listening {
         let security = ListenerSecurity::default()
             .with_tls(&ListenerFiles { certificate, key, clients, principal_rules: None })
             .unwrap();
-        let port = listen("127.0.0.1:0", Arc::new(Witness(told)), limits, security).await.unwrap();
+        let port = listen(&Tcp, "127.0.0.1:0", Arc::new(Witness(told)), limits, security).await.unwrap();
         Self { port, asked }
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use broker_service::channel::{BrokerFiles, ChannelSecurity, IdentityFiles};
+use broker_service::network::Tcp;
 use broker_service::wire::{
     Caller, ClientCertificates, ClientLogin, ListenerFiles, ListenerLimits, ListenerSecurity, Neighbour, Neighbours,
     Request, Response, Service, listen_among_brokers,
@@ -102,6 +103,7 @@ async fn what_others_ask_is_passed_on_over_tls_and_never_in_our_name() {
         let (certificate, key) = (file("ours-here"), file("ours-here"));
         let files = ListenerFiles { certificate, key, clients: ClientCertificates::NotAsked, principal_rules: None };
         let port = listen_among_brokers(
+            &Tcp,
             "127.0.0.1:0",
             Arc::new(Nobody),
             ListenerLimits::default(),
@@ -132,6 +134,7 @@ async fn where_certificates_count_only_a_controllers_business_is_answered() {
     let security = ListenerSecurity::default().with_tls(&files).unwrap();
     let nowhere = Endpoint { host: "localhost".into(), port: 1, security_protocol: 1 };
     let port = listen_among_brokers(
+        &Tcp,
         "127.0.0.1:0",
         Arc::new(Nobody),
         ListenerLimits::default(),

@@ -130,6 +130,7 @@ impl Served {
             migration_enable,
             broker_session: SESSION,
             admin,
+            network: Arc::new(broker_service::network::Tcp),
             security,
             limits: ListenerLimits::default(),
             among_brokers: None,

@@ -11,9 +11,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use metadata_core::id::NodeId;
-use metadata_core::log::MetadataLog as _;
 use serde::{Deserialize, Serialize};
-use store_kraft::{KraftLog, QuorumSeal};
+use store_kraft::{QuorumLog, QuorumSeal};
 
 use crate::failure::Failure;
 use crate::hand_over::{HandedOver, Judgement, KafkaRelease, Standing, judge};
@@ -66,7 +65,7 @@ impl Controller {
         release: KafkaRelease,
         HandOverOptions { dry_run, despite_brokers }: HandOverOptions,
     ) -> Result<HandOverReport, Failure> {
-        leads(&self.log).await?;
+        leads(&*self.log).await?;
         let (image, quorum) = (self.log.image(), self.log.quorum());
         let Judgement { mut blockers, mut notes } = judge(&Standing {
             image: &image,
@@ -76,7 +75,7 @@ impl Controller {
             authorizer: self.rules.admin.authorizer.as_ref(),
         });
         if let Some(settings) = &self.settings_check {
-            blockers.extend(settings.blockers(&self.log, despite_brokers).await);
+            blockers.extend(settings.blockers(&*self.log, despite_brokers).await);
         }
         let silent_max = Duration::from_millis(SILENT_MS);
         let (there, away): (Vec<_>, Vec<_>) =
@@ -157,7 +156,7 @@ impl Controller {
     /// # Errors
     /// No hand-over is under way, or the quorum can't decide now.
     pub async fn call_off_hand_over(&self) -> Result<(), Failure> {
-        leads(&self.log).await?;
+        leads(&*self.log).await?;
         if self.log.seal() != Some(QuorumSeal::HandOverBegun) {
             return Err(
                 Failure::failed("no hand-over is under way").next("`status` shows the state of the controllers")
@@ -174,8 +173,8 @@ impl Controller {
 /// Opens the log again in a directory that was taken back from Kafka, once this controller leads. Runs until this
 /// controller knows that the log is open, and only then removes the note: after an earlier restart it must not take the
 /// undone hand-over for a valid one.
-pub(crate) async fn open_again(log: std::sync::Arc<KraftLog>, data_dir: std::path::PathBuf) {
-    let own = log.options().node_id;
+pub(crate) async fn open_again(log: std::sync::Arc<dyn QuorumLog>, data_dir: std::path::PathBuf) {
+    let own = log.node_id();
     while log.seal() != Some(QuorumSeal::HandOverUndone) {
         let Ok(now) = log.leadership(None).await else { return };
         // `--undo` leaves its note in any directory, but must not undo a rollback.
@@ -224,6 +223,6 @@ mod on_files {
         }
         seal(QuorumSeal::HandedOver).await;
         open_again(Arc::clone(&log), folder.path().to_owned()).await;
-        assert!(!log.is_sealed());
+        assert!(!log.seal().is_some_and(QuorumSeal::is_closing));
     }
 }

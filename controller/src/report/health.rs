@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use metadata_core::log::MetadataLog as _;
 use migration::{Authority, State};
 use serde::{Deserialize, Serialize};
 
@@ -49,9 +48,9 @@ impl Controller {
         let in_doubt = || (status.authority == Authority::InDoubt).then(|| IN_DOUBT.to_owned());
         let lack = || {
             // During the copy and the first requests to the brokers the migration is still at work, so a lack is not a
-            // fault.
-            let written = status.state == State::DualWrite;
-            lacks.into_iter().next().filter(|_| written)
+            // fault. But a leader that can't read `/brokers/ids` elects no leaders for those brokers, in any state.
+            let is_blind = status.leadership.is_some() && self.handle.brokers_in_zookeeper().borrow().is_none();
+            lacks.into_iter().next().filter(|_| status.state == State::DualWrite || is_blind)
         };
         HealthReport {
             unfit: inactive

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::Ordering;
 
-use metadata_core::log::MetadataLog as _;
 use metadata_core::record::ZkMigrationState;
 use migration::{MetadataType, NodeKind};
 
@@ -47,7 +46,7 @@ impl Controller {
             migration_state: image.zk_migration_state().code(),
             metadata_type: (log_end > 0)
                 .then(|| MetadataType::of(NodeKind::Controller, image.zk_migration_state()).code()),
-            on_trial: Standing::of(&self.log)
+            on_trial: Standing::of(&*self.log)
                 .is_some_and(|standing| standing.order.trial_seconds.is_some() && !standing.proved),
             driver_state: status.state.to_string(),
             census: copied.then(|| Census::of(&image)),

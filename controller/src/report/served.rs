@@ -7,7 +7,6 @@ use std::time::Duration;
 use broker_service::channel::Delivery;
 use broker_service::proof::Evidence;
 use metadata_core::id::{NodeId, Offset};
-use metadata_core::log::MetadataLog as _;
 use metadata_core::record::ZkMigrationState;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;

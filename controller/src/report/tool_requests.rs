@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata_core::log::MetadataLog as _;
 use migration::{State, Status};
 use serde::{Deserialize, Serialize};
-use store_kraft::{Attended, KraftLog};
+use store_kraft::{Attended, QuorumLog};
 use store_zk::{ToolRequest, ZkStore};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -70,10 +69,10 @@ pub(crate) struct ToolRequests {
 
 impl ToolRequests {
     /// Begins to look. Nothing else may use `store`, because the session of a claim must carry no other requests.
-    pub(crate) fn watch(store: ZkStore, log: &Arc<KraftLog>, status: watch::Receiver<Status>) -> Self {
+    pub(crate) fn watch(store: ZkStore, log: &Arc<dyn QuorumLog>, status: watch::Receiver<Status>) -> Self {
         let (sender, found) = watch::channel(BTreeSet::new());
         let looking = look_during_dual_write(store, Arc::clone(log), status, sender);
-        Self { found, _looking: log.attend("looking for requests of old tools", looking) }
+        Self { found, _looking: log.attend("looking for requests of old tools", Box::pin(looking)) }
     }
 
     /// The requests as of the last look; none unless this controller dual-writes.
@@ -84,7 +83,7 @@ impl ToolRequests {
 
 async fn look_during_dual_write(
     store: ZkStore,
-    log: Arc<KraftLog>,
+    log: Arc<dyn QuorumLog>,
     status: watch::Receiver<Status>,
     found: watch::Sender<BTreeSet<ToolRequest>>,
 ) {

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::time::Duration;
 
+use broker_service::network::Network;
 use metadata_core::id::NodeId;
 use metadata_core::image::Endpoint;
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 /// How long a broker's listener must refuse connections before the broker counts as down. A service manager that
@@ -18,8 +18,8 @@ const CONNECTED_WITHIN: Duration = Duration::from_secs(2);
 
 /// Whether the machine at this address says that no process listens there. Silence does not count, because the fault
 /// may be in the network between this controller and a broker that clients still reach.
-pub(super) async fn refuses_connections(endpoint: &Endpoint) -> bool {
-    let connected = timeout(CONNECTED_WITHIN, TcpStream::connect((endpoint.host.as_str(), endpoint.port))).await;
+pub(super) async fn refuses_connections(network: &dyn Network, endpoint: &Endpoint) -> bool {
+    let connected = timeout(CONNECTED_WITHIN, network.connect(&endpoint.host, endpoint.port)).await;
     matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
 }
 
@@ -42,6 +42,7 @@ impl Downtimes {
 
 #[cfg(test)]
 mod tests {
+    use broker_service::network::Tcp;
     use tokio::net::TcpListener;
 
     use super::*;
@@ -67,7 +68,7 @@ mod tests {
     async fn a_listener_that_accepts_and_never_answers_does_not_refuse() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = |port| Endpoint { host: "127.0.0.1".into(), port, security_protocol: 0 };
-        assert!(!refuses_connections(&at(listener.local_addr().unwrap().port())).await);
-        assert!(refuses_connections(&at(1)).await);
+        assert!(!refuses_connections(&Tcp, &at(listener.local_addr().unwrap().port())).await);
+        assert!(refuses_connections(&Tcp, &at(1)).await);
     }
 }

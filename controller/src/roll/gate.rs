@@ -11,7 +11,6 @@ use std::collections::BTreeSet;
 
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
-use metadata_core::log::MetadataLog as _;
 use metadata_core::record::ZkMigrationState;
 use migration::State;
 use tokio::time::Instant;
@@ -35,7 +34,7 @@ impl Controller {
     /// # Errors
     /// This controller does not lead, does not dual-write yet, or brokers have not shown yet that they work with it.
     pub async fn roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
-        lead(&self.log).await?;
+        lead(&*self.log).await?;
         let status = self.watch().borrow().clone();
         let (image, left_out) = (self.log.image(), self.left_out());
         let not_yet = |what: &str| Failure::blocked(format!("no broker may be restarted into KRaft mode yet: {what}"));
@@ -49,7 +48,7 @@ impl Controller {
                 .whys(reasons_of(&status))
                 .next("`status` shows what the migration waits for"));
         }
-        let uncompared = Standing::uncompared_brokers(&self.log);
+        let uncompared = Standing::uncompared_brokers(&*self.log);
         let mut report = RollReport::leaving_out(&image, status.brokers.keys().copied(), question, &left_out)
             .with_uncompared(&image, &uncompared)
             .waiting_also_for(self.lacks(&left_out));
@@ -74,7 +73,7 @@ impl Controller {
     /// # Errors
     /// This controller does not lead, or serves no brokers.
     pub async fn before_restart(&self, id: NodeId) -> Result<BeforeRestart, Failure> {
-        lead(&self.log).await?;
+        lead(&*self.log).await?;
         let restarts = self.restarts.as_ref().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
         let path = self.data_dir.path.join(KAFKA_PROPERTIES);
         let controller = blocking("the controller's configuration was not read", move || {

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use broker_service::decide::prompt::proof_topics;
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage, PartitionRegistration, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 use super::restarts::{Answering, Retention};
 use super::together::together;
+use crate::takeover::proof::undeleted_topics;
 
 /// How many partitions are named for one reason; all are counted.
 const NAMED_MAX: usize = 5;
@@ -158,6 +160,8 @@ impl RollReport {
             waiting_for.push("no broker is registered".to_owned());
         }
         waiting_for.extend(partitions.unsettled());
+        // A broker that is down when one is deleted would keep its directory.
+        waiting_for.extend(undeleted_topics(image));
         let unavailable = remaining.iter().filter_map(|id| {
             let Found { count, named } = partitions.by_broker.remove(id)?;
             Some(UnavailablePartitions { broker: id.0, count, partitions: named })
@@ -249,13 +253,14 @@ impl Found {
 
 /// Partitions that need all their replicas: clients can't write to them, or perhaps not even read them, while a broker
 /// with one of them is down. `min_in_sync` is the `min.insync.replicas` in the brokers' files, which applies where
-/// nothing else is configured.
+/// nothing else is configured. The topics of the proof don't count, because they have no clients.
 pub fn without_spare_replica(
     image: &MetadataImage,
     min_in_sync: Option<usize>,
 ) -> impl Iterator<Item = (&str, PartitionId, &PartitionRegistration)> {
     let of_all = MinInSync::of(image, min_in_sync);
-    let small: BTreeSet<_> = image.topics().tally().topics_with_replicas(of_all.highest()).collect();
+    let mut small: BTreeSet<_> = image.topics().tally().topics_with_replicas(of_all.highest()).collect();
+    proof_topics(image).for_each(|topic| _ = small.remove(&topic));
     small.into_iter().filter_map(|topic| Some((topic, image.topics().name(topic)?))).flat_map(move |(topic, name)| {
         let min_in_sync = of_all.of_topic(name);
         let partitions = image.topics().partitions(topic);
@@ -422,6 +427,16 @@ mod tests {
         }
         let image = delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(9) }, TimestampMs(0));
         RollReport::of(&image, alive.iter().copied().map(NodeId), question)
+    }
+
+    #[test]
+    fn a_topic_of_the_proof_is_waited_for_and_needs_no_spare_replica() {
+        let (name, topic_id) = ("__zk2kraft_proof_1".to_owned(), TopicId(Uuid::from_u64_pair(1, 2)));
+        let (replicas, leader) = (vec![NodeId(1), NodeId(2)], NodeId(1));
+        let partition = PartitionRecord { topic_id, isr: replicas.clone(), replicas, leader, ..Default::default() };
+        let roll = roll_with(&[TopicRecord { name, topic_id, ..Default::default() }.into(), partition.into()], Some(2));
+        assert_eq!(roll.unavailable, []);
+        assert_eq!(roll.waiting_for, ["topic __zk2kraft_proof_1, which the proof has created, is not deleted yet"]);
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::time::Duration;
 use broker_service::channel::{
     ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, started_with, try_listener,
 };
+use broker_service::network::Network;
 use futures::future::join_all;
 use kafka_config::kraft_mode::needed_at_start;
 use metadata_core::id::{IncarnationId, NodeId};
@@ -121,12 +122,14 @@ impl Restarts {
     /// Observes the brokers in ZooKeeper mode during dual-write: which are down, and how far the partitions are written
     /// that only one of them has. Runs until it is dropped.
     pub(crate) async fn observe(self: Arc<Self>, log: Arc<dyn MetadataLog>) {
+        let network = self.security.network();
         let downtimes = async {
             loop {
                 let image = log.image();
-                let tried = in_dual_write(&image)
-                    .filter(|(_, broker)| broker.is_migrating_zk_broker && broker.fenced)
-                    .map(async |(id, _)| refuses_connections(self.endpoint(&image, id)?).await.then_some(id));
+                let tried =
+                    in_dual_write(&image).filter(|(_, broker)| broker.is_migrating_zk_broker && broker.fenced).map(
+                        async |(id, _)| refuses_connections(&*network, self.endpoint(&image, id)?).await.then_some(id),
+                    );
                 let refusing = join_all(tried.collect::<Vec<_>>()).await;
                 locked(&self.downtimes).record(refusing.into_iter().flatten(), Instant::now());
                 drop(image);
@@ -265,7 +268,7 @@ impl Restarts {
             let started_with = Err("the broker is not running".to_owned());
             return BeforeRestart { host, rack, needed_at_start, started_with, controller, silent: Vec::new() };
         };
-        let mut before = answers(broker, |_| true).await;
+        let mut before = answers(&*self.security.network(), broker, |_| true).await;
         let silent = before.iter().filter_map(|(listener, answer)| {
             let refusal = answer.refusal.as_ref().filter(|_| !answer.is_comparable())?;
             Some(format!("listener {listener} of broker {id} can't be compared after the restart: {refusal}"))
@@ -304,7 +307,7 @@ impl Restarts {
             let judged = match tried.proved {
                 Some((incarnation, judged)) if incarnation == broker.incarnation_id => judged,
                 _ => {
-                    let now = answers(&broker, |name| tried.before.contains_key(name)).await;
+                    let now = answers(&*self.security.network(), &broker, |name| tried.before.contains_key(name)).await;
                     let judged = Judged::of(id, &tried.before, &now);
                     if judged.worse.is_empty()
                         && let Some(tried) = self.tried().get_mut(&id)
@@ -370,8 +373,12 @@ impl Judged {
 }
 
 /// Tries the listeners that are wanted.
-async fn answers(broker: &BrokerRegistration, is_wanted: impl Fn(&String) -> bool) -> BTreeMap<String, ListenerAnswer> {
+async fn answers(
+    network: &dyn Network,
+    broker: &BrokerRegistration,
+    is_wanted: impl Fn(&String) -> bool,
+) -> BTreeMap<String, ListenerAnswer> {
     let wanted = broker.endpoints.iter().filter(|(name, _)| is_wanted(name));
-    let tried = wanted.map(async |(name, endpoint)| (name.clone(), try_listener(endpoint).await));
+    let tried = wanted.map(async |(name, endpoint)| (name.clone(), try_listener(network, endpoint).await));
     join_all(tried).await.into_iter().collect()
 }

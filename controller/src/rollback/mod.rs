@@ -15,12 +15,11 @@ use broker_service::write::Turns;
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, Outcome};
 use metadata_core::give_back::{ControllerRole as _, GiveBackPlan, GiveBackStage, RollbackKeeper};
-use metadata_core::log::MetadataLog as _;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
 use migration::rollback::{RollbackOptions, RollbackPorts, brokers_in_kraft_mode, plan_rollback, roll_back};
-use store_kraft::{KraftLog, QuorumSeal};
+use store_kraft::{KraftLog, QuorumLog, QuorumSeal};
 use store_zk::ZkStore;
 use store_zk::client::ZkConnector;
 use tokio::sync::watch;
@@ -58,7 +57,7 @@ struct Work {
 
 impl Work {
     fn new(
-        log: Arc<KraftLog>,
+        log: Arc<dyn QuorumLog>,
         store: Arc<ZkStore>,
         handle: Option<MigrationHandle>,
         data_dir: &DataDir,
@@ -126,7 +125,7 @@ fn refused(error: Error) -> Failure {
 /// Everything that a running controller needs for a rollback. Clones belong to the same controller.
 #[derive(Clone)]
 pub(crate) struct GivingBack {
-    pub(crate) log: Arc<KraftLog>,
+    pub(crate) log: Arc<dyn QuorumLog>,
     pub(crate) store: Arc<ZkStore>,
     pub(crate) handle: MigrationHandle,
     pub(crate) turns: Turns,
@@ -170,7 +169,7 @@ impl GivingBack {
     }
 
     async fn carry_out(&self, order: RollbackOrder, is_tried_again: bool) -> Result<RollbackReport, Failure> {
-        let acts = leads(&self.log).await?;
+        let acts = leads(&*self.log).await?;
         // Otherwise a change made meanwhile would be acknowledged and then lost.
         let one_at_a_time = Arc::clone(&self.turns.turn).lock_owned().await;
         let (log, store) = (Arc::clone(&self.log), Arc::clone(&self.store));
@@ -247,7 +246,7 @@ impl Controller {
 #[derive(Debug)]
 struct QuorumKeeper {
     own: SealKeeper,
-    log: Arc<KraftLog>,
+    log: Arc<dyn QuorumLog>,
 }
 
 impl QuorumKeeper {
@@ -291,7 +290,7 @@ impl RollbackKeeper for QuorumKeeper {
 /// left to control. Nothing is left either once the log is handed over, unless this directory was taken back
 /// (`opens_again`).
 pub(crate) async fn follow_seal(
-    log: Arc<KraftLog>,
+    log: Arc<dyn QuorumLog>,
     data_dir: PathBuf,
     over: watch::Sender<EndingResult>,
     ending_itself: Arc<AtomicBool>,
@@ -357,7 +356,7 @@ pub async fn rollback_on_disk(
     order: RollbackOrder,
 ) -> Result<RollbackReport, Failure> {
     let log = match KraftLog::open(options.log_options(&data_dir)).await {
-        Ok(log) => Arc::new(log),
+        Ok(log) => Arc::new(log) as Arc<dyn QuorumLog>,
         // One of several controllers can't open its log alone, and need not once the rollback is done.
         Err(error) if error.kind() == ErrorKind::Invalid && is_done(&data_dir)? => {
             return look_again(options, data_dir, order, error).await;
@@ -366,7 +365,7 @@ pub async fn rollback_on_disk(
     };
     let version = log.image().features().metadata_version().unwrap_or(options.metadata_version);
     let connector = Arc::clone(&options.connector);
-    let quorum = Arc::<KraftLog>::clone(&log);
+    let quorum = Arc::<dyn QuorumLog>::clone(&log);
     let store = Arc::new(zk_store(connector, &options.settings, quorum, version, options.deletions_share_max));
     let zookeeper = options.connector.describe();
     let work = |order| {

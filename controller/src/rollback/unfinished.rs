@@ -9,7 +9,6 @@
 
 use std::time::Duration;
 
-use metadata_core::log::MetadataLog as _;
 use store_kraft::QuorumSeal;
 use tokio::time::sleep;
 

@@ -16,9 +16,8 @@ use futures::future::join_all;
 use kafka_config::cluster_settings::{ClusterSettings, Mismatch, MismatchKind, compare};
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, MetadataImage};
-use metadata_core::log::MetadataLog as _;
 use migration::gate::LogPhase;
-use store_kraft::KraftLog;
+use store_kraft::QuorumLog;
 use tokio::time::{Instant, sleep, timeout};
 
 pub use self::findings::setting_findings;
@@ -96,7 +95,7 @@ impl SettingsCheck {
 
     /// Asks every running broker, and returns what keeps a migration from ending: settings that differ between them and
     /// the controllers, or that could not be compared. With `despite_brokers` no broker needs to answer.
-    pub(crate) async fn blockers(&self, log: &KraftLog, despite_brokers: bool) -> Vec<String> {
+    pub(crate) async fn blockers(&self, log: &dyn QuorumLog, despite_brokers: bool) -> Vec<String> {
         let image = log.image();
         let mut found = self.compare(&image, true).await;
         found.extend(none_to_compare_with(&image));
@@ -109,10 +108,10 @@ impl SettingsCheck {
     }
 
     /// Keeps comparing while this controller leads. Runs until it is dropped.
-    pub(crate) async fn watch(self: Arc<Self>, log: Arc<KraftLog>) {
+    pub(crate) async fn watch(self: Arc<Self>, log: Arc<dyn QuorumLog>) {
         loop {
             sleep(LOOK_EVERY).await;
-            if log.quorum().leader == Some(log.options().node_id) {
+            if log.quorum().leader == Some(log.node_id()) {
                 self.compare(&log.image(), false).await;
             } else {
                 self.found().clear();
@@ -223,7 +222,7 @@ impl Controller {
         found.retain(|it| it.severity == Severity::Blocker);
         refuse(&found, REFUSED)
             .map_err(|failure| failure.next("restart the controllers, then run the same command again"))?;
-        let others = odd_controllers(&self.log);
+        let others = odd_controllers(&*self.log);
         if !others.is_empty() {
             return Err(Failure::blocked(REFUSED).whys(others).next("restart those, then run the same command again"));
         }
@@ -234,7 +233,7 @@ impl Controller {
     pub(crate) fn setting_differences(&self) -> Vec<String> {
         let mut found = self.settings_check.as_ref().map(|check| check.found().clone()).unwrap_or_default();
         found.retain(|finding| finding.severity == Severity::Blocker);
-        [sentences(&found), odd_controllers(&self.log)].concat()
+        [sentences(&found), odd_controllers(&*self.log)].concat()
     }
 
     /// These warnings, and the differences that they don't name yet: the driver reports other controllers too, but only
@@ -248,7 +247,7 @@ impl Controller {
 }
 
 /// A follower compares itself only with the leader, so that one odd controller does not make all look unhealthy.
-fn odd_controllers(log: &KraftLog) -> Vec<String> {
+fn odd_controllers(log: &dyn QuorumLog) -> Vec<String> {
     let quorum = log.quorum();
     let is_relevant =
         |id| quorum.leader.is_some_and(|leader| [leader, quorum.own].contains(&id) || leader == quorum.own);

@@ -6,7 +6,6 @@ use std::time::Duration;
 use broker_registry::{Readiness, UnreadyReason};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
-use metadata_core::log::MetadataLog as _;
 use metadata_core::record::ZkMigrationState;
 use migration::{State, Status};
 use serde::{Deserialize, Serialize};
@@ -54,7 +53,7 @@ impl Controller {
     /// Whether no takeover is under way: every one was proved, or there was none. An order that can't be read is not
     /// proved.
     pub(crate) fn is_proved(&self) -> bool {
-        Standing::of(&self.log).map_or_else(|| self.log.standing_order().is_none(), |standing| standing.proved)
+        Standing::of(&*self.log).map_or_else(|| self.log.standing_order().is_none(), |standing| standing.proved)
     }
 
     /// Whether a takeover is under way. It ends when the brokers work with this controller, or have their own one back.
@@ -71,7 +70,7 @@ impl Controller {
     /// and nothing happens until the next `go`. A broker has not shown in time that it works with this controller: then
     /// the brokers have their own one back, and this one exits.
     pub async fn go(&self, order: GoOrder) -> Result<GoReport, Failure> {
-        lead(&self.log).await?;
+        lead(&*self.log).await?;
         let Some(told) = &self.takeover else { return Err(not_taken_over_by_go(self.rules.serves)) };
         let mut verdict = told.subscribe();
         match self.log.image().zk_migration_state() {
@@ -89,7 +88,7 @@ impl Controller {
         let is_trial = order.trial_seconds.is_some();
         // The verdict on an earlier order does not answer this one.
         told.send_replace(None);
-        let ordered = self.standing(order).write(&self.log).await;
+        let ordered = self.standing(order).write(&*self.log).await;
         ordered.map_err(|failure| failure.while_doing("the brokers are not taken over"))?;
         let mut status = self.watch();
         let mut taken_over = None;
@@ -126,7 +125,7 @@ impl Controller {
     /// # Errors
     /// This controller does not lead, the brokers were already taken over, or something is in the way.
     pub async fn check_go(&self, without: &BTreeSet<i32>) -> Result<GoReport, Failure> {
-        lead(&self.log).await?;
+        lead(&*self.log).await?;
         if self.takeover.is_none() {
             return Err(not_taken_over_by_go(self.rules.serves));
         }
@@ -164,7 +163,7 @@ impl Controller {
 
     /// The brokers that the order in the log leaves out.
     pub(crate) fn left_out(&self) -> BTreeSet<i32> {
-        Standing::of(&self.log).map(|standing| standing.order.without).unwrap_or_default()
+        Standing::of(&*self.log).map(|standing| standing.order.without).unwrap_or_default()
     }
 
     fn report(&self, without: &BTreeSet<i32>) -> GoReport {
@@ -185,8 +184,8 @@ impl Controller {
         let deadline = Instant::now() + order.within();
         loop {
             if self.left_out() != order.without {
-                let uncompared = Standing::uncompared_brokers(&self.log);
-                Standing { proved: true, uncompared, ..self.standing(order.clone()) }.write(&self.log).await?;
+                let uncompared = Standing::uncompared_brokers(&*self.log);
+                Standing { proved: true, uncompared, ..self.standing(order.clone()) }.write(&*self.log).await?;
             }
             let lacks = self.lacks_of_proof(order);
             if lacks.is_empty() && self.watch().borrow().state == State::DualWrite {

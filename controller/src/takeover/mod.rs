@@ -7,9 +7,9 @@
 
 pub(crate) mod go;
 pub(crate) mod one_restart;
+pub(crate) mod proof;
 
 mod order;
-mod proof;
 mod step;
 
 use std::collections::BTreeSet;
@@ -18,10 +18,9 @@ use std::time::Duration;
 
 use broker_service::serve::BrokerService;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
-use metadata_core::log::MetadataLog as _;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
-use store_kraft::KraftLog;
+use store_kraft::QuorumLog;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
@@ -68,7 +67,7 @@ pub(crate) struct GivenBack {
 /// Everything that a takeover needs.
 pub(crate) struct Takeover {
     pub(crate) own: NodeId,
-    pub(crate) log: Arc<KraftLog>,
+    pub(crate) log: Arc<dyn QuorumLog>,
     pub(crate) handle: MigrationHandle,
     pub(crate) service: Arc<BrokerService>,
     pub(crate) giving_back: GivingBack,
@@ -124,7 +123,7 @@ impl Takeover {
             let epoch = self.leader_epoch().await;
             // Once the migration is finalized there is nothing to give back.
             let is_finalized = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
-            let (epoch, order) = match epoch.zip(Standing::of(&self.log).filter(|_| !is_finalized)) {
+            let (epoch, order) = match epoch.zip(Standing::of(&*self.log).filter(|_| !is_finalized)) {
                 Some((epoch, standing)) if !standing.proved => (epoch, standing.order),
                 done => {
                     if last.take().is_some()
@@ -206,9 +205,9 @@ impl Takeover {
 
     /// Marks the order as done. It stays in the log only if brokers were left out, to remember them.
     async fn prove(&self, known: &Known) {
-        let Some(standing) = Standing::of(&self.log).filter(|standing| standing.order == known.order) else { return };
+        let Some(standing) = Standing::of(&*self.log).filter(|standing| standing.order == known.order) else { return };
         let standing = Standing { proved: true, uncompared: self.still_uncompared(&standing), ..standing };
-        match standing.write(&self.log).await {
+        match standing.write(&*self.log).await {
             Ok(()) => drop(self.verdict.send_replace(Some(Verdict::Proved))),
             Err(failure) => tracing::debug!(%failure, "the order stands until this is written"),
         }
@@ -224,7 +223,7 @@ impl Takeover {
     async fn record_comparisons(&self, standing: Standing) {
         let uncompared = self.still_uncompared(&standing);
         if uncompared != standing.uncompared
-            && let Err(failure) = (Standing { uncompared, ..standing }).write(&self.log).await
+            && let Err(failure) = (Standing { uncompared, ..standing }).write(&*self.log).await
         {
             tracing::debug!(%failure, "the brokers count as not compared until this is written");
         }

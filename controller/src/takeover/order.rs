@@ -6,9 +6,8 @@ use std::time::Duration;
 use metadata_core::brokers::{BrokerIncarnation, BrokerPresence};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
-use metadata_core::log::MetadataLog;
 use serde::{Deserialize, Serialize};
-use store_kraft::{KraftLog, StandingOrder};
+use store_kraft::{QuorumLog, StandingOrder};
 
 use crate::failure::Failure;
 
@@ -64,7 +63,7 @@ impl Standing {
     ///
     /// # Errors
     /// It names too many brokers, or this controller does not lead; then it may have been written all the same.
-    pub(crate) async fn write(&self, log: &KraftLog) -> Result<(), Failure> {
+    pub(crate) async fn write(&self, log: &dyn QuorumLog) -> Result<(), Failure> {
         let too_long =
             || Failure::usage("too many brokers are left out").next("leave out only those that are known to be broken");
         let is_done = self.proved && self.order.without.is_empty() && self.uncompared.is_empty();
@@ -86,12 +85,12 @@ impl Standing {
 
     /// The order in the log; `None` if there is none, or if it can't be read, for example because a newer version wrote
     /// it.
-    pub(crate) fn of(log: &KraftLog) -> Option<Self> {
+    pub(crate) fn of(log: &dyn QuorumLog) -> Option<Self> {
         Self::read(&log.standing_order()?)
     }
 
     /// The brokers whose topic ids may never have been compared with the log's.
-    pub(crate) fn uncompared_brokers(log: &KraftLog) -> BTreeSet<i32> {
+    pub(crate) fn uncompared_brokers(log: &dyn QuorumLog) -> BTreeSet<i32> {
         log.standing_order().map(|order| Self::uncompared_under(&order, &log.image())).unwrap_or_default()
     }
 

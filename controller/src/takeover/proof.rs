@@ -31,10 +31,15 @@ pub(super) fn lacks(
         ServedReport::lacks_of(&ServedReport::of_all(evidence, own, image.position().end_offset, now), without);
     lacks.extend(gone.map(|id| format!("broker {id} has left /brokers/ids since the takeover began")));
     if lacks.is_empty() {
-        let left = proof_topics(image).filter_map(|id| image.topics().name(id));
-        lacks.extend(left.map(|name| format!("topic {name}, which the proof has created, is not deleted yet")));
+        lacks.extend(undeleted_topics(image));
     }
     lacks
+}
+
+/// The topics that the proof has created, a sentence for each.
+pub(crate) fn undeleted_topics(image: &MetadataImage) -> impl Iterator<Item = String> {
+    let names = proof_topics(image).filter_map(|id| image.topics().name(id));
+    names.map(|name| format!("topic {name}, which the proof has created, is not deleted yet"))
 }
 
 /// Whether a broker has compared the topic ids on its disks with the log's, and found them equal. It does that for

@@ -33,7 +33,7 @@ impl Members {
 
     /// Whether the log is sealed, so that no new leader acts on it.
     pub(crate) fn sealed(&self) -> bool {
-        self.seal().is_some_and(|seal| seal != QuorumSeal::HandOverUndone)
+        self.seal().is_some_and(QuorumSeal::is_closing)
     }
 }
 

@@ -7,7 +7,6 @@ use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset};
 
 /// The state of the quorum, as in Kafka's `DescribeQuorum`.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub struct QuorumStatus {
     /// This controller's id.
     pub own: NodeId,
@@ -47,7 +46,6 @@ impl QuorumStatus {
 
 /// A member of the quorum.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub struct QuorumMember {
     /// The member's node id.
     pub id: NodeId,

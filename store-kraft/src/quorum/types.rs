@@ -82,6 +82,11 @@ impl QuorumSeal {
     const ALL: [Self; 5] =
         [Self::RollbackBegun, Self::RolledBack, Self::HandOverBegun, Self::HandedOver, Self::HandOverUndone];
 
+    /// Whether no new leader acts on a log with this seal.
+    pub fn is_closing(self) -> bool {
+        self != Self::HandOverUndone
+    }
+
     const fn word(self) -> &'static str {
         match self {
             Self::RollbackBegun => "rollback-begun",

@@ -1,0 +1,156 @@
+//! The port through which a whole controller uses its member of the metadata quorum.
+
+use std::collections::BTreeSet;
+use std::future::Future;
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use fencing::Quorum;
+use metadata_core::controllers::Controllers;
+use metadata_core::error::Result;
+use metadata_core::id::{NodeId, Offset};
+use metadata_core::leadership::ZkWatermark;
+use tokio::sync::watch;
+
+use crate::fetch::ObservedLog;
+use crate::{Attended, Commits, KraftLog, QuorumSeal, QuorumStatus, StandingOrder};
+
+/// The task of [`QuorumLog::attend`].
+pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// A metadata log, and what its quorum agrees on beside the records: members, seal, standing order and watermark.
+///
+/// [`KraftLog`] is the real one, and its methods of the same names state the contract. A simulator has its own.
+#[async_trait]
+pub trait QuorumLog: ObservedLog + Quorum {
+    /// This member's id.
+    fn node_id(&self) -> NodeId;
+
+    /// See [`KraftLog::quorum`].
+    fn quorum(&self) -> QuorumStatus;
+
+    /// See [`KraftLog::controllers`].
+    fn controllers(&self) -> Box<dyn Controllers>;
+
+    /// See [`KraftLog::add_voter`].
+    async fn add_voter(&self, id: NodeId, address: &str) -> Result<()>;
+
+    /// See [`KraftLog::remove_voter`].
+    async fn remove_voter(&self, id: NodeId) -> Result<()>;
+
+    /// See [`KraftLog::replicated`].
+    async fn replicated(&self, of: &BTreeSet<NodeId>, within: Duration) -> BTreeSet<NodeId>;
+
+    /// See [`KraftLog::seal`].
+    fn seal(&self) -> Option<QuorumSeal>;
+
+    /// See [`KraftLog::seal_changed`].
+    async fn seal_changed(&self, known: Option<QuorumSeal>) -> Result<Option<QuorumSeal>>;
+
+    /// See [`KraftLog::set_seal`].
+    async fn set_seal(&self, seal: Option<QuorumSeal>) -> Result<()>;
+
+    /// See [`KraftLog::standing_order`].
+    fn standing_order(&self) -> Option<StandingOrder>;
+
+    /// See [`KraftLog::set_standing_order`].
+    async fn set_standing_order(&self, order: Option<StandingOrder>) -> Result<()>;
+
+    /// See [`KraftLog::zookeeper_watermark`].
+    fn zookeeper_watermark(&self) -> watch::Sender<Option<ZkWatermark>>;
+
+    /// See [`KraftLog::commit_watermark`].
+    async fn commit_watermark(&self, end_offset: Offset) -> Result<()>;
+
+    /// See [`KraftLog::hold_given_up`].
+    fn hold_given_up(&self) -> bool;
+
+    /// See [`KraftLog::commits`].
+    fn commits(&self) -> Commits;
+
+    /// See [`KraftLog::raft_dir`].
+    fn raft_dir(&self) -> PathBuf;
+
+    /// See [`KraftLog::attend`].
+    fn attend(&self, what: &'static str, task: Task) -> Attended;
+
+    /// See [`KraftLog::shutdown`].
+    async fn shutdown(&self) -> Result<()>;
+}
+
+#[async_trait]
+impl QuorumLog for KraftLog {
+    fn node_id(&self) -> NodeId {
+        self.options.node_id
+    }
+
+    fn quorum(&self) -> QuorumStatus {
+        Self::quorum(self)
+    }
+
+    fn controllers(&self) -> Box<dyn Controllers> {
+        Box::new(Self::controllers(self))
+    }
+
+    async fn add_voter(&self, id: NodeId, address: &str) -> Result<()> {
+        Self::add_voter(self, id, address).await
+    }
+
+    async fn remove_voter(&self, id: NodeId) -> Result<()> {
+        Self::remove_voter(self, id).await
+    }
+
+    async fn replicated(&self, of: &BTreeSet<NodeId>, within: Duration) -> BTreeSet<NodeId> {
+        Self::replicated(self, of, within).await
+    }
+
+    fn seal(&self) -> Option<QuorumSeal> {
+        Self::seal(self)
+    }
+
+    async fn seal_changed(&self, known: Option<QuorumSeal>) -> Result<Option<QuorumSeal>> {
+        Self::seal_changed(self, known).await
+    }
+
+    async fn set_seal(&self, seal: Option<QuorumSeal>) -> Result<()> {
+        Self::set_seal(self, seal).await
+    }
+
+    fn standing_order(&self) -> Option<StandingOrder> {
+        Self::standing_order(self)
+    }
+
+    async fn set_standing_order(&self, order: Option<StandingOrder>) -> Result<()> {
+        Self::set_standing_order(self, order).await
+    }
+
+    fn zookeeper_watermark(&self) -> watch::Sender<Option<ZkWatermark>> {
+        Self::zookeeper_watermark(self)
+    }
+
+    async fn commit_watermark(&self, end_offset: Offset) -> Result<()> {
+        Self::commit_watermark(self, end_offset).await
+    }
+
+    fn hold_given_up(&self) -> bool {
+        Self::hold_given_up(self)
+    }
+
+    fn commits(&self) -> Commits {
+        Self::commits(self)
+    }
+
+    fn raft_dir(&self) -> PathBuf {
+        Self::raft_dir(self)
+    }
+
+    fn attend(&self, what: &'static str, task: Task) -> Attended {
+        Self::attend(self, what, task)
+    }
+
+    async fn shutdown(&self) -> Result<()> {
+        Self::shutdown(self).await
+    }
+}
