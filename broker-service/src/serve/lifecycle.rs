@@ -46,8 +46,8 @@ pub(super) struct Lifecycle {
     migration: MigrationHandle,
     writer: MetadataWriter,
     admission: Arc<Admission>,
-    /// When each broker was last heard, while this controller has been leading.
-    heard: Mutex<BTreeMap<NodeId, Instant>>,
+    /// When each broker was last heard, and in which epoch. A new leader may hear one before it has looked at the sessions.
+    heard: Mutex<BTreeMap<NodeId, (KRaftLeaderEpoch, Instant)>>,
 }
 
 impl Lifecycle {
@@ -69,7 +69,7 @@ impl Lifecycle {
     }
 
     async fn registered(&self, request: &BrokerRegistrationRequest) -> Result<BrokerEpoch, i16> {
-        self.writer.leads().await.map_err(KafkaError::code)?;
+        let leader = self.writer.leads().await.map_err(KafkaError::code)?;
         let request = asked(request).map_err(KafkaError::code)?;
         let (id, incarnation_id) = (request.id, request.incarnation_id);
         let admitted = match request.is_migrating_zk_broker {
@@ -80,7 +80,7 @@ impl Lifecycle {
             tracing::warn!(broker = %id, %refusal, "a broker's registration was refused");
             return Err(refusal.error().code());
         }
-        self.hear(id);
+        self.hear(id, leader.epoch);
         let found = |image: &MetadataImage| {
             image.cluster().broker(id).filter(|it| it.incarnation_id == incarnation_id).map(|it| it.epoch)
         };
@@ -131,7 +131,7 @@ impl Lifecycle {
     }
 
     async fn beaten(&self, request: &BrokerHeartbeatRequest) -> Result<BrokerState, i16> {
-        self.writer.leads().await.map_err(KafkaError::code)?;
+        let leader = self.writer.leads().await.map_err(KafkaError::code)?;
         let id = node(request.broker_id);
         let heartbeat = Heartbeat {
             epoch: BrokerEpoch(request.broker_epoch),
@@ -140,7 +140,7 @@ impl Lifecycle {
             want_shutdown: request.want_shut_down,
         };
         let departure = self.migration.broker_heartbeats(id, heartbeat).map_err(|error| error.code())?;
-        self.hear(id);
+        self.hear(id, leader.epoch);
         let mine = |image: &MetadataImage| {
             image.cluster().broker(id).filter(|it| it.epoch == heartbeat.epoch).map(|it| it.as_ref().clone())
         };
@@ -194,39 +194,33 @@ impl Lifecycle {
         Ok(UnregisterBrokerResponse::default())
     }
 
-    fn hear(&self, id: NodeId) {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner).insert(id, Instant::now());
+    fn hear(&self, id: NodeId, epoch: KRaftLeaderEpoch) {
+        self.heard.lock().unwrap_or_else(PoisonError::into_inner).insert(id, (epoch, Instant::now()));
     }
 
     /// Ends the sessions of brokers that were not heard for `session`. A broker that is unfenced in the log has a
     /// session from the moment when this controller becomes active. Runs until it is dropped, or the log has stopped.
     pub(super) async fn watch(&self, session: Duration) {
-        let mut leads: Option<KRaftLeaderEpoch> = None;
         while let Ok(LeaderAndEpoch { epoch, active, .. }) = self.log.leadership(None).await {
-            let now = active.then_some(epoch);
-            if now != leads {
-                self.heard.lock().unwrap_or_else(PoisonError::into_inner).clear();
-                leads = now;
-            }
-            if active {
-                self.end_sessions(session);
+            match active {
+                true => self.end_sessions(epoch, session),
+                false => self.heard.lock().unwrap_or_else(PoisonError::into_inner).clear(),
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
 
-    fn end_sessions(&self, session: Duration) {
+    fn end_sessions(&self, epoch: KRaftLeaderEpoch, session: Duration) {
         let (now, image) = (Instant::now(), self.log.image());
         let ended: Vec<NodeId> = {
             let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+            heard.retain(|_, (of, _)| *of >= epoch);
             for (id, broker) in image.cluster().brokers() {
                 if !broker.fenced && broker_registry::watched_czxid(broker.incarnation_id).is_none() {
-                    heard.entry(id).or_insert(now);
+                    heard.entry(id).or_insert((epoch, now));
                 }
             }
-            let ended = heard.iter().filter(|(_, at)| now.duration_since(**at) >= session).map(|(id, _)| *id).collect();
-            heard.retain(|_, at| now.duration_since(*at) < session);
-            ended
+            heard.extract_if(.., |_, (_, at)| now.duration_since(*at) >= session).map(|(id, _)| id).collect()
         };
         for id in ended {
             // A fenced broker has shut down cleanly, or was never unfenced.
