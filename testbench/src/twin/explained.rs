@@ -151,6 +151,17 @@ const EXPLANATIONS: &[Explanation] = &[
         },
     },
     Explanation {
+        name: "the limit for timestamps",
+        period: Period::WithKafka4,
+        text: "`next` and `roll` replace `log.message.timestamp.difference.max.ms` by `log.message.timestamp.before.max.ms` and \
+               `log.message.timestamp.after.max.ms`. Topics show the same limits as before, now as settings of the broker.",
+        covers: |it, _| {
+            let limits = ["config message.timestamp.before.max.ms", "config message.timestamp.after.max.ms"];
+            limits.contains(&it.about())
+                && it.reference.replace("DEFAULT_CONFIG", "STATIC_BROKER_CONFIG") == it.migrated
+        },
+    },
+    Explanation {
         name: "tiny segments",
         period: Period::WithKafka4,
         text: "Kafka 4 does not start with a `log.segment.bytes` below 1 MiB, so `next` and `roll` raise it to that.",

@@ -305,7 +305,27 @@ impl<'a> Pair<'a> {
         Ok(())
     }
 
+    /// Follows the advice of `finalize` in both clusters, if the brokers don't have the same `min.insync.replicas`.
+    async fn make_brokers_agree(&mut self) -> Result<(), Stop> {
+        let dry_run = self.migrated.cluster.operator.run(&["finalize", "--dry-run"]).await?;
+        if !dry_run.text.contains("give all brokers the same value") {
+            return Ok(());
+        }
+        self.heal().await?;
+        self.tally.add("operator", "settings made equal", 1);
+        for id in 0..BROKERS {
+            let (name, key) = (id.to_string(), "min.insync.replicas");
+            let request = Request::AlterConfig { resource: "BROKER", name, operation: "DELETE", key, value: None };
+            self.reference.require(&request).await?;
+            self.migrated.require(&request).await?;
+        }
+        self.compare().await
+    }
+
     async fn advance(&mut self) -> Result<(), Stop> {
+        if self.migrated.stage == Stage::DualWrite(BROKERS) {
+            self.make_brokers_agree().await?;
+        }
         if !self.migrated.advance().await? {
             self.tally.add("operator", "refusals during a fault", 1);
             self.heal().await?;
