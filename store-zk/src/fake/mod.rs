@@ -78,6 +78,10 @@ pub struct Applied {
     pub outcome: Result<Vec<OpResult>, ZkError>,
 }
 
+/// The nodes of a [`FakeZooKeeper`] at one moment, with their versions.
+#[derive(Clone)]
+pub struct FakeSnapshot(tree::Tree);
+
 /// One in-memory ZooKeeper. Clones are the same server.
 #[derive(Clone)]
 pub struct FakeZooKeeper {
@@ -106,6 +110,18 @@ impl FakeZooKeeper {
 
     fn lock(&self) -> MutexGuard<'_, Server> {
         lock(&self.server)
+    }
+
+    /// Copies all nodes, as a backup of a server's files does.
+    pub fn snapshot(&self) -> FakeSnapshot {
+        FakeSnapshot(self.lock().tree.clone())
+    }
+
+    /// Goes back to a snapshot. Every session ends.
+    pub fn restore(&self, snapshot: &FakeSnapshot) {
+        let mut server = self.lock();
+        server.sessions().into_iter().for_each(|session| server.expire(session));
+        server.tree.restore(&snapshot.0);
     }
 
     /// Opens sessions without identities and without a chroot.

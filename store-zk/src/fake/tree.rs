@@ -88,6 +88,7 @@ enum Undo {
     Delete { path: String, before: Box<Node> },
 }
 
+#[derive(Clone)]
 pub(super) struct Tree {
     nodes: BTreeMap<String, Node>,
     zxid: i64,
@@ -113,6 +114,13 @@ impl Tree {
             tree.attach(path, node);
         }
         tree
+    }
+
+    /// Goes back to an earlier tree, without its ephemeral nodes. The transaction ids go on.
+    pub(super) fn restore(&mut self, earlier: &Self) {
+        self.nodes = earlier.nodes.clone();
+        let owners: BTreeSet<_> = self.nodes.values().map(|node| node.ephemeral_owner).filter(|it| *it != 0).collect();
+        owners.into_iter().for_each(|session| drop(self.end_session(session)));
     }
 
     pub(super) fn next_zxid(&mut self) -> i64 {

@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
+use broker_service::network::{Network, Tcp};
+use broker_service::wire::Stream;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _, Request, StrBytes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// How long to wait for an answer.
@@ -21,7 +22,7 @@ const CLIENT_ID: &str = "xtask-interop";
 
 /// A connection to a broker or a controller.
 pub struct KafkaConnection {
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     correlation_id: i32,
 }
 
@@ -31,8 +32,15 @@ impl KafkaConnection {
     /// # Errors
     /// There is no connection within half a minute.
     pub async fn open(address: &str) -> Result<Self, String> {
-        let connecting = TcpStream::connect(address);
+        Self::open_in(&Tcp, address).await
+    }
+
+    /// The same in any network.
+    pub(crate) async fn open_in(network: &dyn Network, address: &str) -> Result<Self, String> {
         let failed = |reason: String| format!("no connection with {address}: {reason}");
+        let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+        let (host, port) = parts.ok_or_else(|| failed("it is not host:port".to_owned()))?;
+        let connecting = network.connect(host, port);
         let stream = match timeout(ANSWER_MAX, connecting).await {
             Ok(connected) => connected.map_err(|error| failed(error.to_string()))?,
             Err(_) => return Err(failed(format!("none within {} s", ANSWER_MAX.as_secs()))),

@@ -18,11 +18,11 @@ pub struct SeedBroker {
 
 #[cfg(feature = "trials")]
 impl SeedBroker {
-    /// A broker that listens on 127.0.0.1 without TLS or authentication, as Kafka 3.9 registers it.
-    pub(crate) fn listening(id: i32, port: u16, registered_ms: i64) -> Self {
-        let endpoint = format!("PLAINTEXT://127.0.0.1:{port}");
+    /// A broker that listens without TLS or authentication, as Kafka 3.9 registers it.
+    pub(crate) fn listening(id: i32, host: &str, port: u16, registered_ms: i64) -> Self {
+        let endpoint = format!("PLAINTEXT://{host}:{port}");
         let json = serde_json::json!({
-            "version": 5, "host": "127.0.0.1", "port": port, "jmx_port": -1, "timestamp": registered_ms.to_string(),
+            "version": 5, "host": host, "port": port, "jmx_port": -1, "timestamp": registered_ms.to_string(),
             "endpoints": [endpoint], "listener_security_protocol_map": {"PLAINTEXT": "PLAINTEXT"}, "features": {},
         });
         Self { id, path: format!("/brokers/ids/{id}"), data: json.to_string().into_bytes(), registered_ms }

@@ -10,7 +10,7 @@ use store_zk::client::{CreateMode, ZkAcl, ZkError, ZkOp};
 use store_zk::fake::FakeZooKeeper;
 use store_zk::project::{self, EntityKind, ProjectionContext, Projector, Settings, ZnodeOp, plan_sync};
 
-const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
+pub(super) const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
 pub(super) fn quorum() -> QuorumIdentity {
     QuorumIdentity { cluster_id: CLUSTER_ID.to_owned(), log_id: "J8aAPcfLQt2bqs1JT_rMgQ".to_owned() }

@@ -12,6 +12,7 @@
 //!   settings.
 //! - `session`, `quorum`, `store`: the ports. Each call may be late, lost, or the last one of its process.
 //! - `truth`: the real state; `invariants`: what must never happen.
+//! - `messages`: histories of [`Play::Messages`], with their own world and rules.
 //! - `mutant`, `tamper`: known bugs, injected on purpose. A simulator that does not find them proves nothing.
 
 mod brokers;
@@ -19,6 +20,7 @@ mod chance;
 mod content;
 mod finish;
 mod invariants;
+mod messages;
 mod mistake;
 mod mutant;
 mod net;
@@ -42,18 +44,23 @@ pub(crate) use mutant::Mutant;
 pub(crate) use setting::Setting;
 pub(crate) use trace::Coverage;
 
-/// What writes metadata in a history.
+/// The kind of a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Play {
     /// Once everything is copied, only the log.
     OneWriter,
     /// Brokers without migration settings also keep changing settings and creating topics.
     TwoWriters,
+    /// Whole controllers migrate brokers that have messages.
+    Messages,
 }
 
 /// The events that a run of any length must have covered.
-pub(crate) fn kinds() -> impl Iterator<Item = &'static str> {
-    chance::KINDS.into_iter().chain(writers::KINDS)
+pub(crate) fn kinds(with_messages: bool) -> Vec<&'static str> {
+    match with_messages {
+        true => messages::kinds().collect(),
+        false => chance::KINDS.into_iter().chain(writers::KINDS).collect(),
+    }
 }
 
 /// The result of a history.
@@ -92,10 +99,15 @@ pub(crate) fn run(seed: u64, play: Play, mutant: Option<Mutant>) -> Result<Histo
         .start_paused(true)
         .build()
         .map_err(|error| format!("no runtime for a history: {error}"))?;
-    runtime.block_on(async { world::World::new(seed, play, mutant).await?.history().await })
+    match play {
+        Play::Messages => runtime.block_on(messages::run(seed)),
+        _ => runtime.block_on(async { world::World::new(seed, play, mutant).await?.history().await }),
+    }
 }
 
 /// Every invariant: its id and what it forbids.
 pub(crate) fn rules() -> Vec<(&'static str, &'static str)> {
-    invariants::all(store_zk::project::Settings::FromTheLog).iter().map(|rule| (rule.id(), rule.never())).collect()
+    let of_metadata = invariants::all(store_zk::project::Settings::FromTheLog);
+    let of_metadata = of_metadata.iter().map(|rule| (rule.id(), rule.never()));
+    of_metadata.chain(messages::Rule::ALL.map(messages::Rule::describe)).collect()
 }

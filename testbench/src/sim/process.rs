@@ -58,6 +58,22 @@ impl Process {
         self.life() == Life::Paused
     }
 
+    /// The result of `work`; `None` if the process is killed first.
+    pub(super) async fn unless_killed<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let mut work = std::pin::pin!(work);
+        loop {
+            let changed = self.changed.notified();
+            if self.is_dead() {
+                return None;
+            }
+            tokio::select! {
+                biased;
+                () = changed => {}
+                done = &mut work => return Some(done),
+            }
+        }
+    }
+
     /// Returns when the process runs: immediately, later, or never.
     pub(super) async fn turn(&self) {
         loop {

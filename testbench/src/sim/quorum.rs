@@ -12,6 +12,7 @@ use metadata_core::image::MetadataImage;
 use metadata_core::leadership::LogExtent;
 use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog};
 use metadata_core::store::Receipt;
+use store_kraft::{QuorumSeal, StandingOrder};
 use tokio::sync::{Notify, oneshot};
 
 use super::mutant::Mutant;
@@ -29,7 +30,15 @@ pub(super) enum Fate {
     Dropped,
 }
 
+/// What the quorum agrees on beside the records.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Agreed {
+    pub(super) seal: Option<QuorumSeal>,
+    pub(super) order: Option<StandingOrder>,
+}
+
 enum LogRequest {
+    Agree(Box<dyn FnOnce(&mut Agreed) + Send>, oneshot::Sender<Result<()>>),
     Append(Box<Append>, oneshot::Sender<Result<Position>>),
     End(oneshot::Sender<Result<Position>>),
 }
@@ -41,6 +50,7 @@ struct Member {
     image: MetadataImage,
     /// The start of its log: older records came in a snapshot.
     start: Offset,
+    agreed: Agreed,
     asked: VecDeque<LogRequest>,
     news: Arc<Notify>,
 }
@@ -48,6 +58,7 @@ struct Member {
 struct State {
     log: MemLog,
     leader: LeaderAndEpoch,
+    agreed: Agreed,
     members: BTreeMap<NodeId, Member>,
     random: Random,
     /// The probability that an older image is gone, in percent.
@@ -80,7 +91,10 @@ impl State {
         if leads {
             member.image = end;
         }
-        member.view = LeaderAndEpoch { active: leads, ..leader };
+        member.agreed = self.agreed.clone();
+        // No leader begins to act on a sealed log.
+        let may_act = member.view == leader || !self.agreed.seal.is_some_and(QuorumSeal::is_closing);
+        member.view = LeaderAndEpoch { active: leads && may_act, ..leader };
         member.news.notify_waiters();
     }
 }
@@ -91,11 +105,13 @@ impl Quorum {
             view: nobody(KRaftLeaderEpoch(0)),
             image: MetadataImage::empty(),
             start: Offset(0),
+            agreed: Agreed::default(),
             asked: VecDeque::new(),
             news: Arc::new(Notify::new()),
         };
         let members = voters.iter().map(|id| (*id, member())).collect();
-        Self(Arc::new(Mutex::new(State { log, leader: nobody(KRaftLeaderEpoch(0)), members, random, images_gone: 0 })))
+        let (leader, agreed) = (nobody(KRaftLeaderEpoch(0)), Agreed::default());
+        Self(Arc::new(Mutex::new(State { log, leader, agreed, members, random, images_gone: 0 })))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -108,6 +124,10 @@ impl Quorum {
 
     pub(super) fn leader(&self) -> LeaderAndEpoch {
         self.state().leader
+    }
+
+    pub(super) fn agreed(&self) -> Agreed {
+        self.state().agreed.clone()
     }
 
     pub(super) fn set_images_gone(&self, percent: u32) {
@@ -178,6 +198,9 @@ impl Quorum {
     /// A member applies all or some of the committed records.
     pub(super) fn apply(&self, id: NodeId, all: bool) {
         let mut state = self.state();
+        if state.members.get(&id).is_some_and(|member| member.agreed != state.agreed) {
+            state.tell(id);
+        }
         let end = state.log.image().position().end_offset;
         let Some(from) = state.members.get(&id).map(|member| member.image.position().end_offset) else { return };
         if from >= end {
@@ -232,6 +255,14 @@ impl Quorum {
         let log = state.log.clone();
         let Some(member) = state.members.get_mut(&id) else { return };
         match member.asked.pop_front() {
+            Some(LogRequest::Agree(change, answer)) if leads => {
+                change(&mut state.agreed);
+                state.tell(id);
+                _ = answer.send(Ok(()));
+            }
+            Some(LogRequest::Agree(_, answer)) => {
+                _ = answer.send(Err(Error::not_applied(ErrorKind::ControllerFenced, "this member does not lead")));
+            }
             Some(LogRequest::Append(append, answer)) => {
                 let lost = || Err(Error::unknown(ErrorKind::Unavailable, "the quorum did not answer"));
                 if fate == Fate::Dropped {
@@ -290,6 +321,30 @@ impl SimLog {
             }
             changed.await;
         }
+    }
+
+    /// The leader, as far as this member knows.
+    pub(super) fn view(&self) -> LeaderAndEpoch {
+        self.member(|member| member.view).unwrap_or(nobody(KRaftLeaderEpoch(0)))
+    }
+
+    pub(super) fn agreed(&self) -> Agreed {
+        self.member(|member| member.agreed.clone()).unwrap_or_default()
+    }
+
+    /// Waits until this member knows of an agreement that `is_wanted`.
+    pub(super) async fn until_agreed(&self, is_wanted: impl Fn(&Agreed) -> bool) -> Agreed {
+        self.until(|member| is_wanted(&member.agreed).then(|| member.agreed.clone())).await
+    }
+
+    /// Changes the agreement, which only the leader can.
+    pub(super) async fn agree(&self, change: impl FnOnce(&mut Agreed) + Send + 'static) -> Result<()> {
+        self.process.turn().await;
+        let (answer, answered) = oneshot::channel();
+        self.member(|member| member.asked.push_back(LogRequest::Agree(Box::new(change), answer)));
+        let answer = answered.await;
+        self.process.turn().await;
+        answer.unwrap_or_else(|_| Err(Error::unknown(ErrorKind::Unavailable, "the quorum did not answer")))
     }
 }
 

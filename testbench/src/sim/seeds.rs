@@ -1,13 +1,17 @@
 //! Seeds that have failed before. Each run begins with them.
 
+use super::Play;
+
 /// A seed, and what it revealed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Kept {
     pub(crate) seed: u64,
+    pub(crate) play: Play,
     pub(crate) why: &'static str,
 }
 
-/// The kept seeds from `seeds.txt`, which has a seed and the reason on each line.
+/// The kept seeds from `seeds.txt`, which has a seed and the reason on each line, and `--messages` between them
+/// for such a history.
 ///
 /// # Errors
 /// A line is neither empty, nor a comment, nor a seed with its reason.
@@ -21,7 +25,9 @@ fn parse(text: &'static str) -> Result<Vec<Kept>, String> {
         .map(|line| {
             let (seed, why) = line.split_once(' ').ok_or_else(|| format!("seeds.txt: \"{line}\" has no reason"))?;
             let seed = seed.parse().map_err(|error| format!("seeds.txt: \"{seed}\": {error}"))?;
-            Ok(Kept { seed, why: why.trim() })
+            let (play, why) =
+                why.strip_prefix("--messages").map_or((Play::OneWriter, why), |why| (Play::Messages, why));
+            Ok(Kept { seed, play, why: why.trim() })
         })
         .collect()
 }
@@ -32,7 +38,11 @@ mod tests {
 
     #[test]
     fn each_line_has_a_seed_and_a_reason() {
-        assert_eq!(parse("# a\n\n7 late multis\n"), Ok(vec![Kept { seed: 7, why: "late multis" }]));
+        assert_eq!(
+            parse("# a\n\n7 late multis\n"),
+            Ok(vec![Kept { seed: 7, play: Play::OneWriter, why: "late multis" }])
+        );
+        assert_eq!(parse("8 --messages a"), Ok(vec![Kept { seed: 8, play: Play::Messages, why: "a" }]));
         assert!(parse("7").is_err_and(|error| error.contains("no reason")));
         assert!(parse("x y").is_err());
         assert!(kept().is_ok());

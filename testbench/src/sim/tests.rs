@@ -31,11 +31,26 @@ fn seeds_differ() {
 
 #[test]
 fn no_rule_is_broken() {
-    let kept = seeds::kept().unwrap().into_iter().map(|kept| (kept.seed, Play::OneWriter));
+    let kept = seeds::kept().unwrap().into_iter().map(|kept| (kept.seed, kept.play));
     let fresh = (1..=SEEDS).flat_map(|seed| [(seed, Play::OneWriter), (seed, Play::TwoWriters)]);
     for (seed, play) in kept.chain(fresh) {
         let history = run(seed, play, None).unwrap();
         assert_eq!(history.broken, None, "seed {seed}, {play:?}: {:#?}", history.last);
+    }
+}
+
+/// docs/testbench.md has a table that is made with this patch.
+#[test]
+fn the_patch_that_takes_mends_out_still_applies() {
+    let patch = std::fs::read_to_string(crate::repository_root().join("testbench/unmended.patch")).unwrap();
+    let files: Vec<_> = patch.split("\n+++ b/").skip(1).collect();
+    assert!(files.len() >= 10);
+    for file in files {
+        let (path, hunk) = file.split_once('\n').unwrap();
+        let source = std::fs::read_to_string(crate::repository_root().join(path)).unwrap();
+        let old =
+            hunk.lines().filter(|line| !line.starts_with("--- ")).filter_map(|line| line.strip_prefix([' ', '-']));
+        old.for_each(|line| assert!(source.contains(line), "{path} no longer has `{line}`: update the patch"));
     }
 }
 

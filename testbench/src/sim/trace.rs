@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Display;
 
+use super::{Broken, History, Play};
+
 /// Events that are kept for the report of a failure.
 const EVENTS_KEPT: usize = 60;
 
@@ -11,6 +13,8 @@ const EVENTS_KEPT: usize = 60;
 pub(super) struct Trace {
     began: tokio::time::Instant,
     last: VecDeque<String>,
+    /// How many of them there may be.
+    kept: usize,
     digest: u64,
     events: u64,
     counts: Coverage,
@@ -22,7 +26,19 @@ pub(crate) type Coverage = BTreeMap<&'static str, u64>;
 impl Trace {
     pub(super) fn new() -> Self {
         let (last, counts) = (VecDeque::new(), Coverage::new());
-        Self { began: tokio::time::Instant::now(), last, digest: 0xcbf2_9ce4_8422_2325, events: 0, counts }
+        Self {
+            began: tokio::time::Instant::now(),
+            last,
+            kept: EVENTS_KEPT,
+            digest: 0xcbf2_9ce4_8422_2325,
+            events: 0,
+            counts,
+        }
+    }
+
+    /// Keeps this many events instead.
+    pub(super) fn keep(&mut self, events: usize) {
+        self.kept = events;
     }
 
     /// Virtual time since the start, in milliseconds.
@@ -35,7 +51,7 @@ impl Trace {
         self.digest =
             line.bytes().fold(self.digest, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
         self.events += 1;
-        if self.last.len() == EVENTS_KEPT {
+        if self.last.len() >= self.kept {
             self.last.pop_front();
         }
         self.last.push_back(line);
@@ -52,19 +68,19 @@ impl Trace {
         *self.counts.entry(kind).or_default() += 1;
     }
 
-    pub(super) fn digest(&self) -> u64 {
-        self.digest
-    }
-
-    pub(super) fn events(&self) -> u64 {
-        self.events
-    }
-
-    pub(super) fn counts(&self) -> &Coverage {
-        &self.counts
-    }
-
-    pub(super) fn last(&self) -> Vec<String> {
-        self.last.iter().cloned().collect()
+    /// The result of a history that has come to this `end`.
+    pub(super) fn history(&self, seed: u64, play: Play, end: String, broken: Option<Broken>) -> History {
+        let (coverage, last) = (self.counts.clone(), self.last.iter().cloned().collect());
+        History {
+            seed,
+            play,
+            digest: self.digest,
+            events: self.events,
+            virtual_ms: self.millis(),
+            coverage,
+            end,
+            broken,
+            last,
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use metadata_core::contract::{LogMutant, MemLog, Workload};
-use metadata_core::controllers::{ControllerAnnouncement, Controllers};
+use metadata_core::controllers::{Announcer, ControllerAnnouncement, Controllers};
 use metadata_core::id::{NodeId, Offset, Position, TimestampMs};
 use metadata_core::log::MetadataLog;
 use metadata_core::metadata_version::MetadataVersionRange;
@@ -57,7 +57,7 @@ pub(super) struct Down {
     pub(super) until: Instant,
 }
 
-type Announcements = BTreeMap<NodeId, Option<ControllerAnnouncement>>;
+pub(super) type Announcements = BTreeMap<NodeId, Option<ControllerAnnouncement>>;
 
 pub(super) struct World {
     pub(super) seed: u64,
@@ -120,13 +120,13 @@ pub(super) fn announced(migration_enabled: bool) -> Announcements {
 }
 
 /// Passes the announcements on to a controller.
-struct Announced(watch::Receiver<Announcements>);
+pub(super) struct Announced(watch::Receiver<Announcements>, Option<Arc<dyn Announcer>>);
 
 impl Announced {
-    fn of(flags: &watch::Sender<Announcements>) -> Self {
+    pub(super) fn of(flags: &watch::Sender<Announcements>, own: Option<Arc<dyn Announcer>>) -> Self {
         let mut receiver = flags.subscribe();
         receiver.mark_changed();
-        Self(receiver)
+        Self(receiver, own)
     }
 }
 
@@ -137,6 +137,10 @@ impl Controllers for Announced {
             std::future::pending::<()>().await;
         }
         Ok(self.0.borrow_and_update().clone())
+    }
+
+    fn announcer(&self) -> Option<Arc<dyn Announcer>> {
+        self.1.clone()
     }
 }
 
@@ -228,7 +232,7 @@ impl World {
             log: Arc::clone(&log),
             zookeeper: Arc::new(SimStore { inner: Arc::clone(&store), watched: Arc::clone(&watched) }),
             projection: Arc::<ZkStore>::clone(&store),
-            controllers: Box::new(Announced::of(&self.flags)),
+            controllers: Box::new(Announced::of(&self.flags, None)),
             broker_ids: Box::new(ZkBrokerIds::new(Arc::new(connector()))),
             assigned_replicas: store,
             channel: None,
@@ -266,18 +270,7 @@ impl World {
             self.look_at_beliefs();
         }
         let end = if self.broken.is_some() { "broken".to_owned() } else { self.finish().await? };
-        let state = self.net.state();
-        Ok(History {
-            seed: self.seed,
-            play: self.play,
-            digest: state.trace.digest(),
-            events: state.trace.events(),
-            virtual_ms: state.trace.millis(),
-            coverage: state.trace.counts().clone(),
-            end,
-            broken: self.broken.clone(),
-            last: state.trace.last(),
-        })
+        Ok(self.net.state().trace.history(self.seed, self.play, end, self.broken.clone()))
     }
 
     /// A change of settings takes several consecutive requests, which all fit into a step.

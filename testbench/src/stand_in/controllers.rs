@@ -1,9 +1,11 @@
 //! The controllers of the metadata quorum, as brokers with `controller.quorum.voters` connect to them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use broker_service::KafkaError;
+use broker_service::network::Network;
 use kafka_protocol::protocol::Request;
 
 use crate::kafka::KafkaConnection;
@@ -13,27 +15,32 @@ const NONE: i32 = -1;
 
 /// The controllers' addresses, and the last known leader.
 #[derive(Debug)]
-pub(super) struct Controllers {
-    pub(super) cluster_id: String,
+pub(crate) struct Controllers {
+    pub(crate) cluster_id: String,
     addresses: BTreeMap<i32, String>,
+    network: Arc<dyn Network>,
     leader: AtomicI32,
 }
 
 impl Controllers {
     /// `addresses` has the `host:port` of each controller, by id.
-    pub(super) fn new(cluster_id: &str, addresses: BTreeMap<i32, String>) -> Self {
-        Self { cluster_id: cluster_id.to_owned(), addresses, leader: AtomicI32::new(NONE) }
+    pub(crate) fn new(cluster_id: &str, addresses: BTreeMap<i32, String>, network: Arc<dyn Network>) -> Self {
+        Self { cluster_id: cluster_id.to_owned(), addresses, network, leader: AtomicI32::new(NONE) }
+    }
+
+    pub(super) async fn connect(&self, address: &str) -> Result<KafkaConnection, String> {
+        KafkaConnection::open_in(&*self.network, address).await
     }
 
     /// A controller has reported the leader, or that it does not know it.
-    pub(super) fn heard(&self, leader: i32) {
+    pub(crate) fn heard(&self, leader: i32) {
         if self.addresses.contains_key(&leader) {
             self.leader.store(leader, Ordering::Relaxed);
         }
     }
 
     /// The leader, if it is known; otherwise the controller after `last`, which could not help.
-    pub(super) fn whom_to_ask(&self, last: Option<i32>) -> Option<(i32, &str)> {
+    pub(crate) fn whom_to_ask(&self, last: Option<i32>) -> Option<(i32, &str)> {
         let leader = self.leader.load(Ordering::Relaxed);
         let known = self.addresses.get_key_value(&leader).filter(|_| last != Some(leader));
         let after = last.map_or(NONE, |last| last);
@@ -46,7 +53,7 @@ impl Controllers {
     ///
     /// # Errors
     /// There is no answer, or that controller does not lead: the next call tries another one.
-    pub(super) async fn ask<R: Request>(
+    pub(crate) async fn ask<R: Request>(
         &self,
         last: &mut Option<i32>,
         request: &R,
@@ -56,7 +63,7 @@ impl Controllers {
         let (id, at) = self.whom_to_ask(*last).ok_or("there are no controllers")?;
         // It counts as unhelpful until it has answered.
         *last = Some(id);
-        let answer = KafkaConnection::open(at).await?.ask(request, version).await?;
+        let answer = self.connect(at).await?.ask(request, version).await?;
         match error_code(&answer) {
             0 => {}
             code if code == KafkaError::NotController.code() => return Err(format!("controller {id} does not lead")),

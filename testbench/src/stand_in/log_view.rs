@@ -9,7 +9,7 @@ use kafka_protocol::messages::BrokerId;
 use metadata_core::id::NodeId;
 use metadata_core::image::{ImageLoader, MetadataImage, PartitionRegistration, TopicPartition};
 use metadata_core::record::VersionedRecord;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::controllers::Controllers;
 use super::observer::{Observer, Read, batches};
@@ -83,20 +83,26 @@ impl Viewed {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct LogView(Mutex<Viewed>);
+pub(crate) struct LogView(Mutex<Viewed>);
 
 impl LogView {
     pub(super) fn now(&self) -> MutexGuard<'_, Viewed> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads the log forever.
-    pub(super) async fn follow(&self, controllers: Arc<Controllers>) {
-        // It is not a broker, and controllers don't count it as one.
-        let mut observer = Observer::new(BrokerId(-1), controllers);
+    /// The image, once the end of the log was reached.
+    pub(crate) fn caught_up(&self) -> Option<MetadataImage> {
+        let now = self.now();
+        now.complete_at.map(|_| now.image.clone())
+    }
+
+    /// Reads the log forever, as broker `id`. It gives a controller up that does not answer `within` this time.
+    pub(crate) async fn follow(&self, id: BrokerId, controllers: Arc<Controllers>, within: Duration) {
+        let mut observer = Observer::new(id, controllers);
         loop {
             let asked = Instant::now();
-            let replayed = match observer.next().await {
+            let read = timeout(within, observer.next()).await.unwrap_or_else(|late| Err(late.to_string()));
+            let replayed = match read {
                 Ok(Read::Batches(read)) => self.now().replay(&read),
                 Ok(Read::Snapshot(read)) => {
                     let mut anew = Viewed::default();

@@ -93,6 +93,32 @@ fn uuid(id: metadata_core::uuid::Uuid) -> Uuid {
     Uuid::from_bytes(*id.as_bytes())
 }
 
+/// The registration of a Kafka 3.9 broker, without the ids of its process and its directories. If it `migrates`, it runs
+/// in ZooKeeper mode.
+pub(crate) fn registration(
+    id: BrokerId,
+    cluster_id: &str,
+    (host, port): (&str, u16),
+    migrates: bool,
+) -> BrokerRegistrationRequest {
+    let listener = Listener::default().with_name(text(LISTENER)).with_host(text(host)).with_port(port);
+    let feature = |name, min, max| {
+        Feature::default().with_name(text(name)).with_min_supported_version(min).with_max_supported_version(max)
+    };
+    let newest = MetadataVersion::V3_9_IV0.level();
+    // A ZooKeeper-mode broker only supports its `inter.broker.protocol.version`.
+    let features = match migrates {
+        true => vec![feature("metadata.version", newest, newest)],
+        false => vec![feature("metadata.version", 1, newest), feature("kraft.version", 0, 1)],
+    };
+    BrokerRegistrationRequest::default()
+        .with_broker_id(id)
+        .with_cluster_id(text(cluster_id))
+        .with_listeners(vec![listener])
+        .with_features(features)
+        .with_is_migrating_zk_broker(migrates)
+}
+
 impl Member {
     /// Registers, and in KRaft mode returns once the broker is unfenced. Its continuous work runs in `tasks`.
     pub(super) async fn start(self, tasks: &mut JoinSet<()>) {
@@ -126,23 +152,8 @@ impl Member {
     async fn register(&self) -> i64 {
         let at = &self.broker.address;
         let port = u16::try_from(at.port).unwrap_or_default();
-        let listener = Listener::default().with_name(text(LISTENER)).with_host(at.host.clone()).with_port(port);
-        let feature = |name, min, max| {
-            Feature::default().with_name(text(name)).with_min_supported_version(min).with_max_supported_version(max)
-        };
-        let newest = MetadataVersion::V3_9_IV0.level();
-        // A ZooKeeper-mode broker only supports its `inter.broker.protocol.version`.
-        let features = match self.migrates {
-            true => vec![feature("metadata.version", newest, newest)],
-            false => vec![feature("metadata.version", 1, newest), feature("kraft.version", 0, 1)],
-        };
-        let request = BrokerRegistrationRequest::default()
-            .with_broker_id(self.broker.id)
-            .with_cluster_id(text(&self.controllers.cluster_id))
+        let request = registration(self.broker.id, &self.controllers.cluster_id, (&at.host, port), self.migrates)
             .with_incarnation_id(self.id_for(self.run))
-            .with_listeners(vec![listener])
-            .with_features(features)
-            .with_is_migrating_zk_broker(self.migrates)
             .with_log_dirs(vec![self.directory()]);
         let mut last = None;
         loop {

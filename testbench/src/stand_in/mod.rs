@@ -19,6 +19,7 @@ mod ask;
 mod awareness;
 mod controllers;
 mod fault;
+mod frame;
 mod log_view;
 mod member;
 mod memory;
@@ -39,6 +40,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use broker_service::network::Tcp;
 use controller::failure::Failure;
 use kafka_protocol::messages::{ApiKey, BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
@@ -51,12 +53,17 @@ use tokio::time::{Instant, sleep};
 
 use self::awareness::Compared;
 pub use self::awareness::Unaware;
-use self::controllers::Controllers;
+pub(crate) use self::controllers::Controllers;
 pub use self::fault::{Fault, How};
-use self::log_view::LogView;
+pub(crate) use self::frame::RequestFrame;
+pub(crate) use self::log_view::LogView;
 use self::member::Member;
+pub(crate) use self::member::registration;
 use self::memory::Memory;
 use self::metadata::{Address, MetadataCache, Partition, Topic, Topics};
+pub(crate) use self::producer_ids::ProducerIds;
+pub(crate) use self::replicas::of_topic;
+pub(crate) use self::settings::{api_versions, describe};
 use self::world::{NO_EPOCH, World};
 use self::zookeeper::{Membership, cluster_id, topics};
 use crate::seed::SeedBroker;
@@ -164,7 +171,8 @@ impl StandIns {
         running.spawn(serve::serve(Arc::clone(broker), broker.listen().await?));
         let port = u16::try_from(broker.address.port).unwrap_or_default();
         let (connector, session) = (Arc::clone(connector), connector.connect().await?);
-        let (all, registration) = (Arc::clone(&self.all), SeedBroker::listening(broker.id.0, port, STARTED_MS));
+        let (all, registration) =
+            (Arc::clone(&self.all), SeedBroker::listening(broker.id.0, &broker.address.host, port, STARTED_MS));
         let own = Membership { broker: Arc::clone(broker), all, registration, connector, session };
         own.register().await?;
         broker.world.follows(broker.id, NO_EPOCH);
@@ -247,11 +255,12 @@ impl StandIns {
     /// changes nothing.
     pub fn know_controllers(&self, addresses: BTreeMap<i32, String>) {
         self.quorum.get_or_init(|| {
-            let controllers = Arc::new(Controllers::new(&self.cluster_id, addresses));
+            let controllers = Arc::new(Controllers::new(&self.cluster_id, addresses, Arc::new(Tcp)));
             let log = Arc::<LogView>::default();
             let mut following = JoinSet::new();
             let (view, of) = (Arc::clone(&log), Arc::clone(&controllers));
-            following.spawn(async move { view.follow(of).await });
+            // It is not a broker, and controllers don't count it as one.
+            following.spawn(async move { view.follow(BrokerId(-1), of, Duration::MAX).await });
             Quorum { controllers, log, _following: following }
         });
     }

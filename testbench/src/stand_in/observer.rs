@@ -72,7 +72,7 @@ impl Observer {
             None => {
                 let (id, at) = self.controllers.whom_to_ask(self.last).ok_or("there are no controllers")?;
                 self.last = Some(id);
-                (id, KafkaConnection::open(at).await?)
+                (id, self.controllers.connect(at).await?)
             }
         };
         let answer = connection.ask(&self.request(), FETCH_VERSION).await?;
@@ -128,7 +128,7 @@ impl Observer {
         Ok(Read::Batches(batches))
     }
 
-    async fn snapshot(&self, id: (i64, i32), connection: &mut KafkaConnection) -> Result<Vec<u8>, String> {
+    async fn snapshot(&mut self, id: (i64, i32), connection: &mut KafkaConnection) -> Result<Vec<u8>, String> {
         let mut read = Vec::new();
         loop {
             let position = i64::try_from(read.len()).map_err(|error| error.to_string())?;

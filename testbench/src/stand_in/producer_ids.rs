@@ -4,7 +4,7 @@ use std::ops::Range;
 
 /// Blocks of ids: the current one, and perhaps the next one.
 #[derive(Debug, Clone)]
-pub(super) struct ProducerIds {
+pub(crate) struct ProducerIds {
     now: Range<i64>,
     /// The broker requests the next block from this id on, when nine tenths are used up.
     prefetch_from: i64,
@@ -17,12 +17,12 @@ fn prefetch_from(block: &Range<i64>) -> i64 {
 
 impl ProducerIds {
     /// The supply of a broker that has run for long: `left` ids of its last block remain.
-    pub(super) fn nearly_used_up(block: Range<i64>, left: i64) -> Self {
+    pub(crate) fn nearly_used_up(block: Range<i64>, left: i64) -> Self {
         Self { now: block.end - left..block.end, prefetch_from: prefetch_from(&block), next: None }
     }
 
     /// The next id; `None` if there is none, and the broker waits for a block.
-    pub(super) fn hand_out(&mut self) -> Option<i64> {
+    pub(crate) fn hand_out(&mut self) -> Option<i64> {
         if self.now.is_empty() {
             self.now = self.next.take()?;
             self.prefetch_from = prefetch_from(&self.now);
@@ -31,12 +31,12 @@ impl ProducerIds {
     }
 
     /// Whether the broker should request a block.
-    pub(super) fn wants_more(&self) -> bool {
+    pub(crate) fn wants_more(&self) -> bool {
         self.next.is_none() && self.now.start >= self.prefetch_from
     }
 
     /// Adds a block from the controller.
-    pub(super) fn take(&mut self, block: Range<i64>) {
+    pub(crate) fn take(&mut self, block: Range<i64>) {
         self.next = Some(block);
     }
 }

@@ -177,7 +177,7 @@ impl Replicas {
 }
 
 /// Adds a partition to the last topic, or begins a new topic.
-pub(super) fn of_topic(topics: &mut Vec<TopicData>, id: Uuid, partition: PartitionData) {
+pub(crate) fn of_topic(topics: &mut Vec<TopicData>, id: Uuid, partition: PartitionData) {
     match topics.last_mut().filter(|topic| topic.topic_id == id) {
         Some(topic) => topic.partitions.push(partition),
         None => topics.push(TopicData::default().with_topic_id(id).with_partitions(vec![partition])),

@@ -4,20 +4,21 @@ use std::io;
 use std::sync::Arc;
 
 use broker_service::KafkaError;
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::Bytes;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse, ApiKey,
     ApiVersionsRequest, ApiVersionsResponse, BrokerId, DescribeConfigsRequest, DescribeConfigsResponse, FetchRequest,
     FetchResponse, InitProducerIdRequest, InitProducerIdResponse, LeaderAndIsrResponse, MetadataRequest,
-    MetadataResponse, RequestHeader, ResponseHeader, StopReplicaResponse, UpdateMetadataResponse,
+    MetadataResponse, StopReplicaResponse, UpdateMetadataResponse,
 };
-use kafka_protocol::protocol::{Decodable as _, Encodable, HeaderVersion, Request};
+use kafka_protocol::protocol::Request;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::fault::How;
+use super::frame::RequestFrame;
 use super::memory::Memory;
 use super::settings::{api_versions, describe};
 use super::{Broker, told};
@@ -54,7 +55,7 @@ async fn converse(broker: &Arc<Broker>, mut stream: TcpStream) -> io::Result<()>
         };
         let mut frame = vec![0; length];
         stream.read_exact(&mut frame).await?;
-        let asked = Asked::read(frame.into()).map_err(io::Error::other)?;
+        let asked = RequestFrame::read(frame.into()).map_err(io::Error::other)?;
         let how = broker.memory().fault_in_answering(asked.api);
         match how {
             Some(How::Ignored) => {
@@ -69,9 +70,9 @@ async fn converse(broker: &Arc<Broker>, mut stream: TcpStream) -> io::Result<()>
         let answer = match is_large {
             true => {
                 let broker = Arc::clone(broker);
-                tokio::task::spawn_blocking(move || asked.answer(&broker)).await.map_err(io::Error::other)?
+                tokio::task::spawn_blocking(move || asked.answer_for(&broker)).await.map_err(io::Error::other)?
             }
-            false => asked.answer(broker),
+            false => asked.answer_for(broker),
         };
         drop(turn);
         if tells {
@@ -81,28 +82,9 @@ async fn converse(broker: &Arc<Broker>, mut stream: TcpStream) -> io::Result<()>
     }
 }
 
-/// A request, not decoded yet.
-struct Asked {
-    api: ApiKey,
-    version: i16,
-    correlation_id: i32,
-    body: Bytes,
-}
-
-impl Asked {
-    fn read(mut frame: Bytes) -> Result<Self, String> {
-        // Every version of the header begins with the request's key and version.
-        let start = *frame.first_chunk::<4>().ok_or("a request without a header")?;
-        let [k0, k1, v0, v1] = start;
-        let (key, version) = (i16::from_be_bytes([k0, k1]), i16::from_be_bytes([v0, v1]));
-        let api = ApiKey::try_from(key).map_err(|()| format!("request {key} is not known"))?;
-        let header = RequestHeader::decode(&mut frame, api.request_header_version(version));
-        let correlation_id = header.map_err(|error| format!("{api:?}: {error}"))?.correlation_id;
-        Ok(Self { api, version, correlation_id, body: frame })
-    }
-
+impl RequestFrame {
     /// The frame with the answer.
-    fn answer(self, broker: &Broker) -> Result<Bytes, String> {
+    fn answer_for(self, broker: &Broker) -> Result<Bytes, String> {
         if self.api == ApiKey::UpdateMetadata {
             return self.update_metadata(broker);
         }
@@ -157,40 +139,26 @@ impl Asked {
         }
         let (epoch, told) = broker.world.hearsay.read(self.body.clone())?;
         let refusal = UpdateMetadataResponse::default().with_error_code(KafkaError::UnknownServerError.code());
-        self.respond(&mut broker.memory(), refusal, |memory| memory.update_metadata(epoch, &told))
+        self.frame(&respond(self.api, &mut broker.memory(), refusal, |memory| memory.update_metadata(epoch, &told)))
     }
 
     fn reply<R: Request>(
-        mut self,
+        self,
         memory: &mut Memory,
         refusal: R::Response,
         answer: impl FnOnce(&mut Memory, &R) -> R::Response,
     ) -> Result<Bytes, String> {
-        let request = R::decode(&mut self.body, self.version);
-        let request = request.map_err(|error| format!("{:?} in version {}: {error}", self.api, self.version))?;
-        self.respond(memory, refusal, |memory| answer(memory, &request))
+        let api = self.api;
+        self.answer(|request: R| respond(api, memory, refusal, |memory| answer(memory, &request)))
     }
+}
 
-    fn respond<A: Encodable + HeaderVersion>(
-        self,
-        memory: &mut Memory,
-        refusal: A,
-        answer: impl FnOnce(&mut Memory) -> A,
-    ) -> Result<Bytes, String> {
-        let failed = |error: &dyn std::fmt::Display| format!("{:?} in version {}: {error}", self.api, self.version);
-        let response = match memory.fault_in_answering(self.api) {
-            Some(How::Refused) => refusal,
-            // Its changes are discarded with the copy.
-            Some(How::Feigned) => answer(&mut memory.clone()),
-            _ => answer(memory),
-        };
-        let mut content = BytesMut::new();
-        let header = ResponseHeader::default().with_correlation_id(self.correlation_id);
-        let written = header.encode(&mut content, A::header_version(self.version));
-        written.and_then(|()| response.encode(&mut content, self.version)).map_err(|error| failed(&error))?;
-        let mut frame = BytesMut::with_capacity(4 + content.len());
-        frame.put_i32(i32::try_from(content.len()).map_err(|error| failed(&error))?);
-        frame.put(content);
-        Ok(frame.freeze())
+/// The response of a broker that may have a fault.
+fn respond<A>(api: ApiKey, memory: &mut Memory, refusal: A, answer: impl FnOnce(&mut Memory) -> A) -> A {
+    match memory.fault_in_answering(api) {
+        Some(How::Refused) => refusal,
+        // Its changes are discarded with the copy.
+        Some(How::Feigned) => answer(&mut memory.clone()),
+        _ => answer(memory),
     }
 }

@@ -28,7 +28,7 @@ const SETTINGS: [(&str, Option<&str>); 8] = [
 ];
 
 /// The requests that a stand-in supports, in the versions of Kafka 3.9.
-pub(super) fn api_versions() -> ApiVersionsResponse {
+pub(crate) fn api_versions() -> ApiVersionsResponse {
     fn known<R: Request>() -> ApiVersion {
         ApiVersion::default().with_api_key(R::KEY).with_min_version(R::VERSIONS.min).with_max_version(R::VERSIONS.max)
     }
@@ -47,7 +47,7 @@ pub(super) fn api_versions() -> ApiVersionsResponse {
 }
 
 /// The requested settings, without unknown ones. A broker only describes itself.
-pub(super) fn describe(own: BrokerId, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
+pub(crate) fn describe(own: BrokerId, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
     let one = |asked: &DescribeConfigsResource| {
         let result = DescribeConfigsResult::default()
             .with_resource_type(asked.resource_type)

@@ -20,6 +20,10 @@ pub(crate) struct Args {
     #[arg(long, requires = "seed", conflicts_with = "mutant")]
     two_writers: bool,
 
+    /// Run only histories in which whole controllers migrate brokers with messages
+    #[arg(long, conflicts_with_all = ["two_writers", "mutant"])]
+    messages: bool,
+
     /// Run new histories for N seconds, after those that have failed before
     #[arg(long, value_name = "N", default_value_t = 10)]
     seconds: u64,
@@ -44,11 +48,15 @@ pub(crate) fn run(args: &Args, shell: &Shell) -> VerbResult {
     let mutant = args.mutant.as_deref().map(mutant_named).transpose()?;
     match (args.seed, mutant) {
         (Some(seed), mutant) => {
-            let play = if args.two_writers { Play::TwoWriters } else { Play::OneWriter };
+            let play = match (args.messages, args.two_writers) {
+                (true, _) => Play::Messages,
+                (_, true) => Play::TwoWriters,
+                _ => Play::OneWriter,
+            };
             one(seed, mutant.map_or(play, Mutant::play), mutant)
         }
         (None, Some(mutant)) => find(mutant, shell),
-        (None, None) => many(Duration::from_secs(args.seconds), args.from, shell),
+        (None, None) => many(Duration::from_secs(args.seconds), args.from, args.messages, shell),
     }
 }
 
@@ -79,8 +87,12 @@ fn not_run(reason: String) -> Failure {
 /// The command that repeats a history.
 fn replay(history: &History, mutant: Option<Mutant>) -> String {
     let mutant = mutant.map_or_else(String::new, |mutant| format!(" --mutant {mutant}"));
-    let two_writers = if history.play == Play::TwoWriters && mutant.is_empty() { " --two-writers" } else { "" };
-    format!("cargo xtask sim --seed {}{two_writers}{mutant}", history.seed)
+    let play = match history.play {
+        Play::TwoWriters if mutant.is_empty() => " --two-writers",
+        Play::Messages => " --messages",
+        _ => "",
+    };
+    format!("cargo xtask sim --seed {}{play}{mutant}", history.seed)
 }
 
 fn broken(history: &History, mutant: Option<Mutant>) -> Option<Failure> {
@@ -116,6 +128,7 @@ fn one(seed: u64, play: Play, mutant: Option<Mutant>) -> VerbResult {
         .field("virtual_ms", u64::try_from(history.virtual_ms).unwrap_or(u64::MAX))
         .field("events", history.events)
         .field("digest", format!("{:016x}", history.digest))
+        .field("last_events", &history.last)
         .field("coverage", &history.coverage))
 }
 
@@ -190,8 +203,9 @@ impl Account {
 }
 
 /// Runs the kept seeds, then new ones.
-fn many(time: Duration, from: Option<u32>, shell: &Shell) -> VerbResult {
-    let kept = sim::seeds::kept().map_err(not_run)?;
+fn many(time: Duration, from: Option<u32>, only_messages: bool, shell: &Shell) -> VerbResult {
+    let mut kept = sim::seeds::kept().map_err(not_run)?;
+    kept.retain(|kept| (kept.play == Play::Messages) == only_messages);
     let mut bytes = [0; 4];
     getrandom::fill(&mut bytes).map_err(|error| not_run(format!("no random seed: {error}")))?;
     let first_fresh = u64::from(from.unwrap_or_else(|| u32::from_le_bytes(bytes)));
@@ -209,8 +223,12 @@ fn many(time: Duration, from: Option<u32>, shell: &Shell) -> VerbResult {
                 return;
             }
             let fresh = || first_fresh + number - u64::try_from(kept.len()).unwrap_or_default();
-            // Alternate between the two plays; the kept seeds were all found with one writer.
-            let play = if old.is_none() && number % 2 == 1 { Play::TwoWriters } else { Play::OneWriter };
+            // The other kept seeds were all found with one writer.
+            let play = match number % 2 {
+                _ if only_messages => Play::Messages,
+                1 if old.is_none() => Play::TwoWriters,
+                _ => Play::OneWriter,
+            };
             let history = quietly(|| sim::run(old.map_or_else(fresh, |kept| kept.seed), play, None));
             let mut account = account.lock().unwrap_or_else(PoisonError::into_inner);
             account.take(history);
@@ -227,14 +245,14 @@ fn many(time: Duration, from: Option<u32>, shell: &Shell) -> VerbResult {
     });
     drop(progress);
     let account = account.into_inner().unwrap_or_else(PoisonError::into_inner);
-    conclude(account, kept.len(), first_fresh, began.elapsed())
+    conclude(account, sim::kinds(only_messages), kept.len(), first_fresh, began.elapsed())
 }
 
-fn conclude(account: Account, kept: usize, first_fresh: u64, took: Duration) -> VerbResult {
+fn conclude(account: Account, kinds: Vec<&str>, kept: usize, first_fresh: u64, took: Duration) -> VerbResult {
     if let Some(error) = account.error {
         return Err(not_run(error));
     }
-    let missing: Vec<&str> = sim::kinds().filter(|kind| !account.coverage.contains_key(kind)).collect();
+    let missing: Vec<&str> = kinds.into_iter().filter(|kind| !account.coverage.contains_key(kind)).collect();
     let rate = account.histories as f64 / took.as_secs_f64().max(0.001);
     let fields: [(&str, Value); 6] = [
         ("histories", account.histories.into()),

@@ -49,8 +49,8 @@ pub(super) const CHAOS: Trial = Trial {
 /// Separate tests check that every known bug is found, and run the first 20 histories. The short run always uses the
 /// same histories, so that a change is never refused for an older bug; the long run uses new ones each time.
 pub(super) const SIM: Trial = Trial {
-    short: &[&["sim", "--seconds", "30", "--from", "21"]],
-    long: &[&["sim", "--seconds", "900"]],
+    short: &[&["sim", "--seconds", "30", "--from", "21"], &["sim", "--messages", "--seconds", "20", "--from", "1"]],
+    long: &[&["sim", "--seconds", "900"], &["sim", "--messages", "--seconds", "900"]],
     judge: judge_histories,
 };
 

@@ -1,0 +1,418 @@
+//! The rules of histories with messages.
+//!
+//! Kafka itself loses acknowledged messages, so a loss is *excused* in two cases. Both begin when a replica in the ISR
+//! loses messages, by a power cut or a failed disk, and end when a controller has had the time to remove it:
+//!
+//! | in that time | why Kafka loses them too |
+//! | --- | --- |
+//! | no other replica in the ISR works, or all have left together | any one may be the last in the ISR, and the others truncate to its log |
+//! | a broker is elected controller | it does not know that the replica's broker was restarted |
+//!
+//! So is a loss in a partition that the controllers have named, if the operator has accepted it with `--despite-loss`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use kafka_protocol::messages::AlterPartitionRequest;
+use metadata_core::log::MetadataLog as _;
+use metadata_core::record::ZkMigrationState;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use super::broker::{Broker, Mode};
+use super::cluster::{Cluster, min_in_sync};
+use super::controllers::Controllers;
+use super::replica::{Message, NO_LEADER, PartitionState, Partitions, Place, partitions_of};
+use super::znodes::RoleHolder;
+use crate::sim::Broken;
+use crate::sim::quorum::Quorum;
+
+/// A controller that works has dealt with a fault after this time: twice the longest session.
+const HANDLED_WITHIN: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::sim) enum Rule {
+    Loss,
+    UnorderedClaim,
+    ProducerIdTwice,
+    FallingEpoch,
+    BelowMinimum,
+    FalseHealth,
+    Stuck,
+    OldConfig,
+}
+
+impl Rule {
+    pub(in crate::sim) const ALL: [Self; 8] = [
+        Self::Loss,
+        Self::UnorderedClaim,
+        Self::ProducerIdTwice,
+        Self::FallingEpoch,
+        Self::BelowMinimum,
+        Self::FalseHealth,
+        Self::Stuck,
+        Self::OldConfig,
+    ];
+
+    /// Its id, and what it forbids.
+    pub(in crate::sim) fn describe(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Loss => ("MSG-1", "an acknowledged message is lost, although Kafka's own protocol would keep it"),
+            Self::UnorderedClaim => {
+                ("MSG-2", "the controllers take the role from the brokers without a standing order")
+            }
+            Self::ProducerIdTwice => ("MSG-3", "a producer id is given out twice"),
+            Self::FallingEpoch => ("MSG-4", "the leader epoch of a partition falls"),
+            Self::BelowMinimum => (
+                "MSG-5",
+                "the controllers take a partition below its min.insync.replicas, by themselves or by a permit",
+            ),
+            Self::FalseHealth => ("MSG-6", "/health is 200 while a partition that could have a leader has none"),
+            Self::Stuck => ("MSG-7", "every fault is cured, but the operator can't finish, or a replica stays behind"),
+            Self::OldConfig => ("MSG-8", "a restored ZooKeeper brings an old config back into the log"),
+        }
+    }
+
+    pub(super) fn broken(self, how: impl Into<String>) -> Broken {
+        let (id, never) = self.describe();
+        Broken { id, never, how: how.into() }
+    }
+}
+
+/// What producers were told about one partition.
+#[derive(Default)]
+struct Ledger {
+    /// Each acknowledged message with its offset; `None` if its loss is excused.
+    acknowledged: Vec<Option<(usize, Message)>>,
+    /// Until the partition is in sync again, nothing that is acknowledged counts.
+    is_excused: bool,
+    /// The replicas that have lost messages while they were in the ISR, and when.
+    exposed: BTreeMap<i32, Instant>,
+    /// Since when it has had no leader, although it could have one and the controller reports good health.
+    neglected_since: Option<Instant>,
+}
+
+impl Ledger {
+    fn excuse(&mut self) {
+        self.acknowledged.fill(None);
+        self.exposed.clear();
+        self.is_excused = true;
+    }
+}
+
+pub(super) struct Judge {
+    /// The first violation.
+    pub(super) broken: Option<Broken>,
+    /// Whether any loss was excused.
+    pub(super) has_excused: bool,
+    /// The partitions that producers write to.
+    ledgers: BTreeMap<Place, Ledger>,
+    /// The partitions, as the controller in charge has them.
+    decided: Partitions,
+    holder: RoleHolder,
+    /// Since when a controller has been working without a break.
+    working_since: Option<Instant>,
+    /// The brokers that a controller may still react to, each with the last moment of its trouble.
+    suspects: BTreeMap<i32, Instant>,
+    /// Since when each broker has not replicated, because it is down or paused.
+    halted: BTreeMap<i32, Instant>,
+    /// The last broker with a permit, until it serves again.
+    permitted: Option<(i32, u64)>,
+    /// The partition epochs at which leaders have asked for another ISR.
+    proposed: BTreeSet<(Uuid, i32, i32)>,
+    producer_ids: Vec<(i32, Range<i64>)>,
+    /// The highest `retention.ms` in the log. Clients only raise it.
+    retention: u64,
+}
+
+impl Judge {
+    pub(super) fn new(decided: Partitions) -> Self {
+        Self {
+            broken: None,
+            has_excused: false,
+            ledgers: decided.keys().map(|place| (place.clone(), Ledger::default())).collect(),
+            // None has started yet.
+            suspects: decided.values().flat_map(|it| &it.replicas).map(|id| (*id, Instant::now())).collect(),
+            decided,
+            holder: RoleHolder::Vacant,
+            working_since: None,
+            halted: BTreeMap::new(),
+            permitted: None,
+            proposed: BTreeSet::new(),
+            producer_ids: Vec::new(),
+            retention: 0,
+        }
+    }
+
+    fn report(&mut self, rule: Rule, how: String) {
+        self.broken.get_or_insert_with(|| rule.broken(how));
+    }
+
+    /// Whether producers write to this partition.
+    pub(super) fn knows(&self, place: &Place) -> bool {
+        self.ledgers.contains_key(place)
+    }
+
+    pub(super) fn acknowledge(&mut self, place: &Place, offset: usize, message: Message) {
+        if let Some(ledger) = self.ledgers.get_mut(place).filter(|ledger| !ledger.is_excused) {
+            ledger.acknowledged.push(Some((offset, message)));
+        }
+    }
+
+    /// A replica has lost messages.
+    pub(super) fn expose(&mut self, place: &Place, broker: i32) {
+        self.ledgers.get_mut(place).map(|ledger| ledger.exposed.insert(broker, Instant::now()));
+    }
+
+    pub(super) fn suspect(&mut self, broker: i32) {
+        self.suspects.insert(broker, Instant::now());
+    }
+
+    /// Excuses losses in the partitions that are chosen, by their name and by whether a replica is exposed.
+    pub(super) fn excuse_where(&mut self, is_chosen: impl Fn(&Place, bool) -> bool) {
+        for (_, ledger) in self.ledgers.iter_mut().filter(|(place, it)| is_chosen(place, !it.exposed.is_empty())) {
+            ledger.excuse();
+            self.has_excused = true;
+        }
+    }
+
+    pub(super) fn note_proposals(&mut self, request: &AlterPartitionRequest) {
+        for topic in &request.topics {
+            self.proposed
+                .extend(topic.partitions.iter().map(|it| (topic.topic_id, it.partition_index, it.partition_epoch)));
+        }
+    }
+
+    pub(super) fn note_producer_ids(&mut self, broker: i32, block: Range<i64>) {
+        let mut earlier = self.producer_ids.iter().filter(|(_, it)| it.start < block.end && block.start < it.end);
+        if let Some((other, _)) = earlier.next() {
+            self.report(Rule::ProducerIdTwice, format!("broker {broker} gets {block:?}, as broker {other} did"));
+        }
+        self.producer_ids.push((broker, block));
+    }
+
+    /// Whether a controller has had the time to deal with what happened `at`.
+    fn is_handled(&self, at: Instant) -> bool {
+        self.working_since.is_some_and(|since| since.max(at).elapsed() >= HANDLED_WITHIN)
+    }
+
+    /// Checks one change of a partition.
+    fn check_change(&mut self, (topic, number): &Place, was: &PartitionState, is: &PartitionState, may_fall: bool) {
+        if is.leader_epoch < was.leader_epoch && !may_fall {
+            self.report(
+                Rule::FallingEpoch,
+                format!("{topic}-{number}: from {} to {}", was.leader_epoch, is.leader_epoch),
+            );
+        }
+        if is.leader == NO_LEADER {
+            self.excuse_where(|(name, index), is_exposed| name == topic && index == number && is_exposed);
+        }
+        let is_asked_for = self.proposed.contains(&(was.topic_id, *number, was.partition_epoch));
+        let sound = was.isr.iter().find(|id| !is.isr.contains(id) && !self.suspects.contains_key(id));
+        if let Some(id) = sound.filter(|_| is.isr.len() < min_in_sync(topic) && !is_asked_for && !may_fall) {
+            self.report(
+                Rule::BelowMinimum,
+                format!("broker {id} works, and is removed from the ISR of {topic}-{number}"),
+            );
+        }
+    }
+}
+
+impl Cluster {
+    /// Whether a broker runs, is registered, and reaches everything.
+    pub(super) fn is_sound(&self, id: i32) -> bool {
+        let run = self.brokers.get(&id).and_then(Broker::awake);
+        let is_registered = |mode| mode == Mode::KRaft || Self::works(&self.brokers, id);
+        run.is_some_and(|run| run.is_serving && !run.is_stopping && is_registered(run.mode))
+            && !self.wires.is_blocked(id)
+    }
+
+    /// Whether a replica's directory can be used.
+    fn is_online(&self, id: i32, place: &Place, state: &PartitionState) -> bool {
+        self.brokers.get(&id).is_some_and(|broker| {
+            broker.offline_since(place).is_none()
+                && broker.logs.get(place).is_none_or(|it| it.topic_id == state.topic_id)
+        })
+    }
+
+    /// Whether the leader that the controller has chosen acts as such.
+    fn is_led(&self, place: &Place, state: &PartitionState) -> bool {
+        let run = self.brokers.get(&state.leader).and_then(Broker::awake).filter(|run| run.is_serving);
+        let replica = run.and_then(|run| run.replicas.get(place));
+        replica.is_some_and(|it| it.leadership.is_some() && it.state.leader_epoch == state.leader_epoch)
+    }
+
+    fn is_settled(&self, place: &Place, state: &PartitionState) -> bool {
+        let is_in_sync = |id: &i32| state.isr.contains(id) && self.is_sound(*id) && self.is_online(*id, place, state);
+        let is_exposed = self.judge.ledgers.get(place).is_some_and(|ledger| !ledger.exposed.is_empty());
+        self.is_led(place, state) && !is_exposed && state.replicas.iter().all(is_in_sync)
+    }
+
+    /// The partitions of producers that lack a leader, or a replica that works and is in sync.
+    pub(super) fn unsettled(&self) -> impl Iterator<Item = &Place> {
+        let known = self.judge.decided.iter().filter(|(place, _)| self.judge.knows(place));
+        known.filter(|(place, state)| !self.is_settled(place, state)).map(|(place, _)| place)
+    }
+
+    /// Judges a change of ZooKeeper or of the metadata log.
+    pub(super) fn judge_step(&mut self, quorum: &Quorum) {
+        let (znodes, image) = (self.znodes(), quorum.log().image());
+        let state = image.zk_migration_state();
+        let is_copied = matches!(state, ZkMigrationState::Migration | ZkMigrationState::PostMigration);
+        let before = std::mem::replace(&mut self.judge.holder, znodes.holder);
+        if znodes.holder == RoleHolder::Quorum && before != RoleHolder::Quorum {
+            self.net.state().trace.count("claims", format_args!("in {state}"));
+            if !is_copied && quorum.agreed().order.is_none() {
+                self.judge.report(Rule::UnorderedClaim, format!("/controller was {before:?}"));
+            }
+        }
+        let retentions = image.configs().values().filter_map(|configs| configs.0.get("retention.ms")?.parse().ok());
+        let retention = retentions.max().unwrap_or(0);
+        let before = std::mem::replace(&mut self.judge.retention, retention);
+        if retention < before {
+            self.judge.report(Rule::OldConfig, format!("retention.ms falls from {before} to {retention}"));
+        }
+        let is_ours = state == ZkMigrationState::PostMigration || is_copied && znodes.holder == RoleHolder::Quorum;
+        let decided = if is_ours { partitions_of(&image) } else { znodes.partitions.clone() };
+        for (place, was) in std::mem::replace(&mut self.judge.decided, decided.clone()) {
+            if let Some(is) = decided.get(&place).filter(|is| **is != was && self.judge.knows(&place)) {
+                let PartitionState { leader, leader_epoch, isr, .. } = is;
+                self.note(format_args!(
+                    "{}-{}: leader {leader} in epoch {leader_epoch}, ISR {isr:?}",
+                    place.0, place.1
+                ));
+                // Two controllers have different states, until ours have overruled the other.
+                self.judge.check_change(&place, &was, is, self.has_two_controllers);
+            }
+        }
+    }
+
+    /// Judges a permit to restart a broker, by what the controller can know.
+    pub(super) fn judge_permit(&mut self, id: i32) {
+        let runs = self.brokers.get(&id).map_or(0, |broker| broker.runs);
+        if let Some((other, _)) = self.judge.permitted.replace((id, runs)).filter(|(other, _)| *other != id) {
+            let is_running = self.brokers.get(&id).is_some_and(|broker| broker.run.is_some());
+            if is_running {
+                self.judge.report(Rule::BelowMinimum, format!("broker {id} may restart, and {other} is not back yet"));
+            }
+        }
+        let is_out = |other: &i32, place: &Place| {
+            let offline = self.brokers.get(other).and_then(|broker| broker.offline_since(place));
+            offline.or(self.judge.halted.get(other).copied()).is_some_and(|since| self.judge.is_handled(since))
+        };
+        let needy = self.judge.decided.iter().find(|(place, state)| {
+            let (others, least) =
+                (state.replicas.iter().filter(|it| **it != id && !is_out(it, place)), min_in_sync(&place.0));
+            state.replicas.len() > least
+                && state.replicas.contains(&id)
+                && !is_out(&id, place)
+                && others.count() < least
+        });
+        if let Some(((topic, number), _)) = needy.filter(|_| !self.judge.halted.contains_key(&id)) {
+            let how =
+                format!("broker {id} may restart, although {topic}-{number} has too few other replicas that work");
+            self.judge.report(Rule::BelowMinimum, how);
+        }
+    }
+
+    /// Judges what takes time.
+    pub(super) fn judge_round(&mut self, controllers: &Controllers) {
+        if self.znodes().holder != RoleHolder::Quorum {
+            self.judge_step(&controllers.quorum);
+        }
+        let leader = controllers.leader().filter(|(id, _)| controllers.quorum.believes(*id));
+        let is_working = match self.judge.holder {
+            _ if self.has_two_controllers => false,
+            RoleHolder::Broker(id) => Self::works(&self.brokers, id),
+            RoleHolder::Quorum => leader.is_some_and(|(id, _)| controllers.reaches_zookeeper(id)),
+            RoleHolder::Vacant => false,
+        };
+        self.judge.working_since = is_working.then(|| self.judge.working_since.unwrap_or_else(Instant::now));
+        self.follow_brokers();
+        let mut is_healthy = None;
+        let mut is_healthy = || {
+            let active =
+                leader.and_then(|(_, node)| node.controller()).filter(|_| self.judge.holder == RoleHolder::Quorum);
+            *is_healthy.get_or_insert_with(|| active.is_some_and(|it| it.health().unfit.is_none()))
+        };
+        let observations: Vec<_> = (self.judge.decided.iter())
+            .map(|(place, state)| {
+                let can_lead = |id: &i32| self.is_sound(*id) && self.is_online(*id, place, state);
+                let working: Vec<_> = state.isr.iter().copied().filter(can_lead).collect();
+                let is_neglected = !self.is_led(place, state) && !working.is_empty() && is_healthy();
+                let is_settled = self.is_settled(place, state);
+                (place.clone(), Observation { state: state.clone(), working, is_neglected, is_settled })
+            })
+            .collect();
+        observations.iter().for_each(|(place, seen)| self.judge.follow_partition(place, seen));
+        self.look_up_acknowledged();
+    }
+
+    fn follow_brokers(&mut self) {
+        for (id, broker) in &self.brokers {
+            if !self.is_sound(*id) || broker.disks.iter().any(|disk| disk.failed_at.is_some()) {
+                self.judge.suspect(*id);
+            }
+            if !broker.awake().is_some_and(|run| run.is_serving) {
+                self.judge.halted.entry(*id).or_insert_with(Instant::now);
+                continue;
+            }
+            self.judge.halted.remove(id);
+            self.judge.permitted.take_if(|(permitted, runs)| permitted == id && *runs < broker.runs);
+        }
+        let suspects = std::mem::take(&mut self.judge.suspects);
+        self.judge.suspects = suspects.into_iter().filter(|(_, at)| !self.judge.is_handled(*at)).collect();
+    }
+
+    /// A leader must have every message that was acknowledged in its epoch or an earlier one.
+    fn look_up_acknowledged(&mut self) {
+        for Broker { id, run, logs, .. } in self.brokers.values_mut() {
+            for (place, replica) in run.iter_mut().filter(|run| run.is_serving).flat_map(|run| &mut run.replicas) {
+                let (Some(leadership), Some(log)) = (&mut replica.leadership, logs.get(place)) else { continue };
+                let Some(ledger) = self.judge.ledgers.get(place) else { continue };
+                let from = std::mem::replace(&mut leadership.judged, ledger.acknowledged.len());
+                let owed =
+                    ledger.acknowledged[from..].iter().flatten().filter(|it| it.1.epoch <= replica.state.leader_epoch);
+                let lost = owed.filter(|(offset, message)| log.messages.get(*offset) != Some(message)).count();
+                if lost > 0 {
+                    let ((topic, number), epoch) = (place, replica.state.leader_epoch);
+                    let how = format!("broker {id} leads {topic}-{number} in epoch {epoch}, and lacks {lost} messages");
+                    self.judge.report(Rule::Loss, how);
+                }
+            }
+        }
+    }
+}
+
+/// A partition in one round.
+struct Observation {
+    state: PartitionState,
+    /// The members of the ISR that could lead.
+    working: Vec<i32>,
+    /// Whether none does, while the controller reports good health.
+    is_neglected: bool,
+    is_settled: bool,
+}
+
+impl Judge {
+    fn follow_partition(
+        &mut self,
+        place: &Place,
+        Observation { state, working, is_neglected, is_settled }: &Observation,
+    ) {
+        let Some(mut ledger) = self.ledgers.remove(place) else { return };
+        ledger.is_excused &= !is_settled;
+        ledger.exposed.retain(|id, at| state.isr.contains(id) && !self.is_handled(*at));
+        let has_no_other = state.leader == NO_LEADER || working.iter().all(|id| ledger.exposed.contains_key(id));
+        if has_no_other && !ledger.exposed.is_empty() {
+            ledger.excuse();
+            self.has_excused = true;
+        }
+        ledger.neglected_since = is_neglected.then(|| ledger.neglected_since.unwrap_or_else(Instant::now));
+        if ledger.neglected_since.is_some_and(|since| since.elapsed() >= HANDLED_WITHIN) {
+            self.report(Rule::FalseHealth, format!("{}-{} could be led by one of {working:?}", place.0, place.1));
+        }
+        self.ledgers.insert(place.clone(), ledger);
+    }
+}

@@ -1,0 +1,264 @@
+//! A member of the simulated quorum, with everything that a whole controller needs from its log.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use fencing::QuorumIdentity;
+use futures::FutureExt as _;
+use metadata_core::controllers::{Announcer, Controllers, Taken};
+use metadata_core::error::{Error, ErrorKind, Result};
+use metadata_core::id::{NodeId, Offset, Position};
+use metadata_core::image::MetadataImage;
+use metadata_core::leadership::{LogExtent, ZkWatermark};
+use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog, RECORDS_PER_BATCH_MAX};
+use metadata_core::record::{NoOpRecord, VersionedRecord};
+use metadata_core::store::Receipt;
+use store_kraft::batch::BatchBuilder;
+use store_kraft::fetch::{Fetched, FollowerEnd, ObservedLog, SnapshotPiece, VoterState};
+use store_kraft::log::SnapshotId;
+use store_kraft::{Attended, Commits, QuorumLog, QuorumMember, QuorumSeal, QuorumStatus, StandingOrder, Task};
+use tokio::sync::watch;
+
+use super::Shared;
+use super::network::host_of;
+use crate::sim::content;
+use crate::sim::process::Process;
+use crate::sim::quorum::SimLog;
+use crate::sim::world::{Announced, Announcements, VOTERS};
+
+/// What the members tell each other beside the log. It arrives at once.
+#[derive(Clone)]
+pub(super) struct Gossip {
+    pub(super) announcements: watch::Sender<Announcements>,
+    watermark: watch::Sender<Option<ZkWatermark>>,
+    taken: Shared<Option<Taken>>,
+}
+
+impl Gossip {
+    pub(super) fn new() -> Self {
+        let announcements = watch::Sender::new(VOTERS.map(|id| (id, None)).into());
+        Self { announcements, watermark: watch::Sender::new(None), taken: Shared::new(None) }
+    }
+}
+
+/// One run of one member.
+pub(super) struct Member {
+    pub(super) log: SimLog,
+    pub(super) gossip: Gossip,
+    pub(super) folder: PathBuf,
+}
+
+impl std::fmt::Debug for Member {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "member {}", self.log.id)
+    }
+}
+
+fn unsupported(what: &str) -> Error {
+    Error::not_applied(ErrorKind::Unsupported, format!("the simulated quorum has no {what}"))
+}
+
+#[async_trait]
+impl MetadataLog for Member {
+    async fn leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
+        self.log.leadership(known).await
+    }
+
+    fn append(&self, append: Append) -> Receipt {
+        self.log.append(append)
+    }
+
+    async fn end(&self) -> Result<Position> {
+        self.log.end().await
+    }
+
+    fn extent(&self) -> LogExtent {
+        self.log.extent()
+    }
+
+    async fn committed(&self, end_offset: Offset) -> Result<Offset> {
+        self.log.committed(end_offset).await
+    }
+
+    async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {
+        self.log.read(from, records_max).await
+    }
+
+    async fn image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
+        self.log.image_at_most(end_offset).await
+    }
+
+    fn image(&self) -> MetadataImage {
+        self.log.image()
+    }
+
+    fn hold(&self, end_offset: Offset) {
+        self.log.hold(end_offset);
+    }
+}
+
+/// A batch in Kafka's format. A NoOpRecord stands for the control record of a new leader, which brokers ignore too.
+fn encode(batch: &LogBatch) -> Option<Vec<u8>> {
+    let (mut builder, no_op) = (BatchBuilder::data(batch.timestamp), [VersionedRecord::new(NoOpRecord::default(), 0)]);
+    for record in if batch.records.is_empty() { &no_op[..] } else { &batch.records } {
+        let mut frame = Vec::new();
+        record.encode(&mut frame).ok()?;
+        builder.push(&frame).ok()?;
+    }
+    Some(builder.finish(batch.base_offset, batch.epoch))
+}
+
+#[async_trait]
+impl ObservedLog for Member {
+    async fn fetch(&self, follower: FollowerEnd, _bytes_max: usize) -> Result<Fetched> {
+        let batches = self.read(follower.offset, RECORDS_PER_BATCH_MAX).await?;
+        let encoded = batches.iter().map(encode).collect::<Option<Vec<_>>>();
+        Ok(Fetched::Batches {
+            bytes: encoded.ok_or_else(|| unsupported("format for this record"))?.concat().into(),
+            end_offset: batches.last().map_or(follower.offset, |last| last.end_offset),
+            high_watermark: self.image().position().end_offset,
+        })
+    }
+
+    async fn fetch_snapshot(&self, _: SnapshotId, _: u64, _: usize) -> Result<Option<SnapshotPiece>> {
+        Ok(None)
+    }
+
+    async fn renew_snapshot(&self) -> Result<()> {
+        Err(unsupported("snapshots"))
+    }
+
+    fn voters(&self) -> Vec<VoterState> {
+        let state =
+            |it: QuorumMember| VoterState { id: it.id, directory_id: None, end_offset: None, silent: it.silent };
+        self.quorum().members.into_iter().map(state).collect()
+    }
+}
+
+impl fencing::Quorum for Member {
+    fn identity(&self) -> QuorumIdentity {
+        content::quorum()
+    }
+
+    fn voters(&self) -> BTreeSet<NodeId> {
+        VOTERS.into()
+    }
+}
+
+#[async_trait]
+impl QuorumLog for Member {
+    fn node_id(&self) -> NodeId {
+        self.log.id
+    }
+
+    fn quorum(&self) -> QuorumStatus {
+        let LeaderAndEpoch { leader, epoch, .. } = self.log.view();
+        let announcements = self.gossip.announcements.borrow();
+        let members = announcements.iter().map(|(id, announcement)| QuorumMember {
+            id: *id,
+            address: host_of(id.0),
+            directory_id: None,
+            voter: true,
+            end_offset: None,
+            silent: announcement.as_ref().map(|_| Duration::ZERO),
+            announcement: announcement.clone(),
+        });
+        QuorumStatus { own: self.log.id, leader, epoch, voted_for: leader, members: members.collect(), confirmed: None }
+    }
+
+    fn controllers(&self) -> Box<dyn Controllers> {
+        let own = OwnAnnouncer { id: self.log.id, process: Arc::clone(&self.log.process), gossip: self.gossip.clone() };
+        Box::new(Announced::of(&self.gossip.announcements, Some(Arc::new(own))))
+    }
+
+    async fn add_voter(&self, _: NodeId, _: &str) -> Result<()> {
+        Err(unsupported("changes of voters"))
+    }
+
+    async fn remove_voter(&self, _: NodeId) -> Result<()> {
+        Err(unsupported("changes of voters"))
+    }
+
+    async fn replicated(&self, _: &BTreeSet<NodeId>, _: Duration) -> BTreeSet<NodeId> {
+        [self.log.id].into()
+    }
+
+    fn seal(&self) -> Option<QuorumSeal> {
+        self.log.agreed().seal
+    }
+
+    async fn seal_changed(&self, known: Option<QuorumSeal>) -> Result<Option<QuorumSeal>> {
+        Ok(self.log.until_agreed(|agreed| agreed.seal != known).await.seal)
+    }
+
+    async fn set_seal(&self, seal: Option<QuorumSeal>) -> Result<()> {
+        self.log.agree(move |agreed| agreed.seal = seal).await
+    }
+
+    fn standing_order(&self) -> Option<StandingOrder> {
+        self.log.agreed().order
+    }
+
+    async fn set_standing_order(&self, order: Option<StandingOrder>) -> Result<()> {
+        self.log.agree(move |agreed| agreed.order = order).await
+    }
+
+    fn zookeeper_watermark(&self) -> watch::Sender<Option<ZkWatermark>> {
+        self.gossip.watermark.clone()
+    }
+
+    async fn commit_watermark(&self, end_offset: Offset) -> Result<()> {
+        let mut watermark = self.gossip.watermark.subscribe();
+        watermark.wait_for(|now| now.is_some_and(|now| now.end_offset >= end_offset)).map(drop).await;
+        Ok(())
+    }
+
+    fn hold_given_up(&self) -> bool {
+        false
+    }
+
+    fn commits(&self) -> Commits {
+        Commits::default()
+    }
+
+    fn raft_dir(&self) -> PathBuf {
+        self.folder.clone()
+    }
+
+    fn attend(&self, _what: &'static str, task: Task) -> Attended {
+        tokio::spawn(task).abort_handle().into()
+    }
+
+    async fn shutdown(&self) -> Result<()> {
+        Ok(())
+    }
+}
+
+struct OwnAnnouncer {
+    id: NodeId,
+    process: Arc<Process>,
+    gossip: Gossip,
+}
+
+impl Announcer for OwnAnnouncer {
+    fn zookeeper_reachable(&self, reachable: bool) {
+        self.gossip.announcements.send_if_modified(|all| {
+            let own = all.get_mut(&self.id).and_then(Option::as_mut).filter(|_| !self.process.is_dead());
+            own.is_some_and(|own| own.zookeeper_reachable.replace(reachable) != Some(reachable))
+        });
+    }
+
+    fn brokers_have_taken(&self, taken: Taken) {
+        let mut last = self.gossip.taken.lock();
+        if !self.process.is_dead() && last.as_ref().is_none_or(|last| last.zk_epoch <= taken.zk_epoch) {
+            *last = Some(taken);
+        }
+    }
+
+    fn taken_before(&self) -> Option<Taken> {
+        self.gossip.taken.lock().clone()
+    }
+}
