@@ -200,7 +200,7 @@ mod on_files {
     use std::sync::Arc;
 
     use metadata_core::metadata_version::MetadataVersion;
-    use store_kraft::KraftLogOptions;
+    use store_kraft::{KraftLog, KraftLogOptions};
     use tokio::time::timeout;
 
     use super::*;
@@ -218,11 +218,13 @@ mod on_files {
         };
         for rollback in [QuorumSeal::RollbackBegun, QuorumSeal::RolledBack] {
             seal(rollback).await;
-            timeout(3 * REOPEN_PAUSE, open_again(Arc::clone(&log), folder.path().to_owned())).await.unwrap_err();
+            timeout(3 * REOPEN_PAUSE, open_again(Arc::<KraftLog>::clone(&log), folder.path().to_owned()))
+                .await
+                .unwrap_err();
             assert_eq!(log.seal(), Some(rollback));
         }
         seal(QuorumSeal::HandedOver).await;
-        open_again(Arc::clone(&log), folder.path().to_owned()).await;
+        open_again(Arc::<KraftLog>::clone(&log), folder.path().to_owned()).await;
         assert!(!log.seal().is_some_and(QuorumSeal::is_closing));
     }
 }

@@ -80,17 +80,19 @@ impl Controllers {
 
 #[cfg(test)]
 mod tests {
+    use broker_service::network::Tcp;
+
     use super::*;
 
     #[test]
     fn the_leader_is_asked_and_then_one_after_the_other() {
         let addresses = [3000, 3001, 3002].map(|id| (id, format!("h:{id}")));
-        let controllers = Controllers::new("c", addresses.into());
+        let controllers = Controllers::new("c", addresses.into(), Arc::new(Tcp));
         let asked = |last| controllers.whom_to_ask(last).map(|(id, _)| id);
         assert_eq!([None, Some(3000), Some(3002)].map(asked), [3000, 3001, 3000].map(Some));
         controllers.heard(3001);
         controllers.heard(NONE);
         assert_eq!([None, Some(3000), Some(3001)].map(asked), [3001, 3001, 3002].map(Some));
-        assert_eq!(Controllers::new("c", BTreeMap::new()).whom_to_ask(None), None);
+        assert_eq!(Controllers::new("c", BTreeMap::new(), Arc::new(Tcp)).whom_to_ask(None), None);
     }
 }
