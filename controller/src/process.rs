@@ -350,19 +350,15 @@ impl Controller {
         let opens_again = HandedOver::read(&data_dir.path)?.is_some_and(|noted| noted.taken_back);
         let sealed =
             follow_seal(Arc::clone(&log), data_dir.path.clone(), over.clone(), Arc::clone(&turns.closed), opens_again);
-        let following_seal = log.attend("following the log's seal", Box::pin(sealed));
-        let opening_again = opens_again.then(|| {
-            log.attend("opening the log again", Box::pin(open_again(Arc::clone(&log), data_dir.path.clone())))
-        });
+        let following_seal = log.attend("following the log's seal", sealed);
+        let opening_again = opens_again
+            .then(|| log.attend("opening the log again", open_again(Arc::clone(&log), data_dir.path.clone())));
         let (status, followed, fed) = (handle.watch(), Arc::<dyn QuorumLog>::clone(&log), gate.clone());
         // This ends with the migration or the log.
-        let feeding_gate = log.attend(
-            "feeding the gate",
-            Box::pin(async move {
-                let ended = fed.follow(status, followed).await;
-                tracing::debug!(%ended, "nothing feeds the gate any more");
-            }),
-        );
+        let feeding_gate = log.attend("feeding the gate", async move {
+            let ended = fed.follow(status, followed).await;
+            tracing::debug!(%ended, "nothing feeds the gate any more");
+        });
         // A rollback keeps brokers from changing anything, as it does operators.
         let writer = MetadataWriter::new(Arc::<dyn QuorumLog>::clone(&log), gate.clone(), turns.clone());
         let committing = Arc::clone(&log);
@@ -374,12 +370,11 @@ impl Controller {
         admin.topics.controller = Some(data_dir.node_id);
         admin.controllers = brokers.iter().flat_map(|brokers| brokers.advertised.keys().copied()).collect();
         let rules = Rules { admin: admin.clone(), serves: brokers.is_some() };
-        let observing = restarts.clone().map(|restarts| {
-            log.attend("observing the brokers", Box::pin(restarts.observe(Arc::<dyn QuorumLog>::clone(&log))))
-        });
-        let comparing_settings = settings_check
+        let observing = restarts
             .clone()
-            .map(|check| log.attend("comparing settings", Box::pin(check.watch(Arc::clone(&log)))));
+            .map(|restarts| log.attend("observing the brokers", restarts.observe(Arc::<dyn QuorumLog>::clone(&log))));
+        let comparing_settings =
+            settings_check.clone().map(|check| log.attend("comparing settings", check.watch(Arc::clone(&log))));
         let serving = match brokers {
             Some(brokers) => {
                 let (ordered, compared) = (Arc::clone(&log), Arc::clone(&log));
@@ -416,7 +411,7 @@ impl Controller {
                     };
                     Failure::failed("can't listen for brokers").because(&error).next(step)
                 })?;
-                Some((serving, log.attend("following the brokers", Box::pin(following))))
+                Some((serving, log.attend("following the brokers", following)))
             }
             None => None,
         };
@@ -430,8 +425,7 @@ impl Controller {
             interceptor,
             over,
         };
-        let finishing =
-            log.attend("finishing a rollback", Box::pin(giving_back.clone().finish_interrupted_rollbacks()));
+        let finishing = log.attend("finishing a rollback", giving_back.clone().finish_interrupted_rollbacks());
         let verdict = Arc::new(watch::Sender::new(None));
         let takeover = serving.as_ref().filter(|_| takes_over).map(|(serving, _)| Takeover {
             own: data_dir.node_id,
@@ -441,8 +435,7 @@ impl Controller {
             giving_back: giving_back.clone(),
             verdict: Arc::clone(&verdict),
         });
-        let taking_over =
-            takeover.map(|takeover| log.attend("seeing a takeover through", Box::pin(takeover.see_through())));
+        let taking_over = takeover.map(|takeover| log.attend("seeing a takeover through", takeover.see_through()));
         Ok(Self {
             takeover: taking_over.is_some().then_some(verdict),
             giving_back,

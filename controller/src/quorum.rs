@@ -214,7 +214,7 @@ pub(crate) async fn lead(log: &dyn QuorumLog) -> Result<(), Failure> {
 /// As [`lead`].
 pub(crate) async fn leads(log: &dyn QuorumLog) -> Result<bool, Failure> {
     let now = log.leadership(None).await?;
-    if log.seal().is_some_and(QuorumSeal::is_closing) && now.leader == Some(log.node_id()) {
+    if log.is_sealed() && now.leader == Some(log.node_id()) {
         return Ok(now.active);
     }
     lead(log).await.map(|()| true)

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use crate::fetch::ObservedLog;
 use crate::{Attended, Commits, KraftLog, QuorumSeal, QuorumStatus, StandingOrder};
 
-/// The task of [`QuorumLog::attend`].
+/// The task of [`QuorumLog::attend_boxed`].
 pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// A metadata log, and what its quorum agrees on beside the records: members, seal, standing order and watermark.
@@ -46,6 +46,11 @@ pub trait QuorumLog: ObservedLog + Quorum {
     /// See [`KraftLog::seal`].
     fn seal(&self) -> Option<QuorumSeal>;
 
+    /// See [`KraftLog::is_sealed`].
+    fn is_sealed(&self) -> bool {
+        self.seal().is_some_and(QuorumSeal::is_closing)
+    }
+
     /// See [`KraftLog::seal_changed`].
     async fn seal_changed(&self, known: Option<QuorumSeal>) -> Result<Option<QuorumSeal>>;
 
@@ -73,11 +78,18 @@ pub trait QuorumLog: ObservedLog + Quorum {
     /// See [`KraftLog::raft_dir`].
     fn raft_dir(&self) -> PathBuf;
 
-    /// See [`KraftLog::attend`].
-    fn attend(&self, what: &'static str, task: Task) -> Attended;
+    /// See [`KraftLog::attend`]. Callers use `attend`, which boxes the task.
+    fn attend_boxed(&self, what: &'static str, task: Task) -> Attended;
 
     /// See [`KraftLog::shutdown`].
     async fn shutdown(&self) -> Result<()>;
+}
+
+impl dyn QuorumLog {
+    /// See [`KraftLog::attend`].
+    pub fn attend(&self, what: &'static str, task: impl Future<Output = ()> + Send + 'static) -> Attended {
+        self.attend_boxed(what, Box::pin(task))
+    }
 }
 
 #[async_trait]
@@ -146,7 +158,7 @@ impl QuorumLog for KraftLog {
         Self::raft_dir(self)
     }
 
-    fn attend(&self, what: &'static str, task: Task) -> Attended {
+    fn attend_boxed(&self, what: &'static str, task: Task) -> Attended {
         Self::attend(self, what, task)
     }
 

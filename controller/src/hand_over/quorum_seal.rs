@@ -225,6 +225,6 @@ mod on_files {
         }
         seal(QuorumSeal::HandedOver).await;
         open_again(Arc::<KraftLog>::clone(&log), folder.path().to_owned()).await;
-        assert!(!log.seal().is_some_and(QuorumSeal::is_closing));
+        assert!(!log.is_sealed());
     }
 }

@@ -72,7 +72,7 @@ impl ToolRequests {
     pub(crate) fn watch(store: ZkStore, log: &Arc<dyn QuorumLog>, status: watch::Receiver<Status>) -> Self {
         let (sender, found) = watch::channel(BTreeSet::new());
         let looking = look_during_dual_write(store, Arc::clone(log), status, sender);
-        Self { found, _looking: log.attend("looking for requests of old tools", Box::pin(looking)) }
+        Self { found, _looking: log.attend("looking for requests of old tools", looking) }
     }
 
     /// The requests as of the last look; none unless this controller dual-writes.

@@ -1,5 +1,6 @@
 //! The cluster's brokers, and what can happen to their machines.
 
+use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
@@ -152,11 +153,13 @@ impl Broker {
     /// Kills it. Its znodes are deleted at once, as ZooKeeper would when the session expires: that saves the wait, and
     /// sessions can be long enough for a busy machine.
     pub(crate) async fn kill(&mut self, zookeeper: &ZooKeeper) -> Result<(), Failure> {
-        self.server = None;
-        let own = zookeeper.get(&self.znode()).await?.map(|_| self.znode());
-        let role = (zookeeper.controller().await == Some(self.id)).then(|| "/controller".to_owned());
-        let deletions: Vec<_> = own.into_iter().chain(role).map(|path| ZkOp::delete(path, None)).collect();
-        if deletions.is_empty() { Ok(()) } else { zookeeper.write(deletions).await }
+        kill_together([self], zookeeper).await
+    }
+
+    /// Takes the present end of one of its replicas, for example of `orders-0`, for the last that was synced.
+    pub(crate) fn synced_end(&self, partition: &str) -> Result<SyncedEnd, Failure> {
+        let segment = self.replica_dir(partition)?.join("00000000000000000000.log");
+        Ok(SyncedEnd { length: segment.metadata().map_err(Failure::unwritten(&segment))?.len(), segment })
     }
 
     /// Sends it a signal by name, for example `STOP`.
@@ -172,5 +175,34 @@ impl Broker {
 
     fn server(&mut self) -> Result<&mut KafkaServer, Failure> {
         self.server.as_mut().ok_or_else(|| Failure::failed(format!("broker {} does not run", self.id)))
+    }
+}
+
+/// As [`Broker::kill`], but their znodes vanish in one transaction.
+pub(super) async fn kill_together(
+    brokers: impl IntoIterator<Item = &mut Broker>,
+    zookeeper: &ZooKeeper,
+) -> Result<(), Failure> {
+    let mut paths = Vec::new();
+    for broker in brokers {
+        broker.server = None;
+        paths.extend(zookeeper.get(&broker.znode()).await?.map(|_| broker.znode()));
+        paths.extend((zookeeper.controller().await == Some(broker.id)).then(|| "/controller".to_owned()));
+    }
+    let deletions: Vec<_> = paths.into_iter().map(|path| ZkOp::delete(path, None)).collect();
+    if deletions.is_empty() { Ok(()) } else { zookeeper.write(deletions).await }
+}
+
+/// How much of a replica survives a power cut. A scenario never fills the first segment.
+pub(crate) struct SyncedEnd {
+    segment: PathBuf,
+    length: u64,
+}
+
+impl SyncedEnd {
+    /// Removes what was written later. The broker must be down.
+    pub(crate) fn truncate(&self) -> Result<(), Failure> {
+        let file = OpenOptions::new().write(true).open(&self.segment);
+        file.and_then(|file| file.set_len(self.length)).map_err(Failure::unwritten(&self.segment))
     }
 }

@@ -191,6 +191,16 @@ impl Client {
         messages_in(answer.records.clone().unwrap_or_default())
     }
 
+    /// The number of acknowledged messages that a partition has lost. Later checks no longer expect them.
+    pub(crate) async fn write_off_losses(&self, via: i32, topic: &str, partition: i32) -> Result<usize, Failure> {
+        // Once this write is acknowledged, consumers get everything before it.
+        self.write(via, topic, partition, 1).await?;
+        let there = self.read(via, topic, partition).await.map_err(Failure::failed)?;
+        let mut acknowledged = self.acknowledged.borrow_mut();
+        let wanted = acknowledged.entry((topic.to_owned(), partition)).or_default();
+        Ok(wanted.extract_if(.., |message| !there.contains(message)).count())
+    }
+
     /// The number of acknowledged messages.
     pub(super) fn acknowledged(&self) -> usize {
         self.acknowledged.borrow().values().map(BTreeSet::len).sum()

@@ -8,7 +8,7 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use metadata_core::id::NodeId;
 use tokio::time::timeout;
 
-use super::brokers::Broker;
+use super::brokers::{Broker, kill_together};
 use super::client::{Client, topic_name};
 use super::controllers::{Controllers, FIRST_CONTROLLER};
 use super::operator::{CommandOutput, Operator};
@@ -108,6 +108,12 @@ impl<'a> Cluster<'a> {
             broker.wait_until_started().await?;
         }
         self.wait_until_in_sync().await
+    }
+
+    /// Kills these brokers, so that a controller sees all of them leave at once.
+    pub(crate) async fn kill_together(&mut self, ids: &[usize]) -> Result<(), Failure> {
+        let chosen = self.brokers.iter_mut().enumerate().filter(|(id, _)| ids.contains(id));
+        kill_together(chosen.map(|(_, broker)| broker), &self.zookeeper).await
     }
 
     /// Creates a topic with these replicas for each partition, and writes this many messages to each.

@@ -32,13 +32,13 @@ pub(super) enum Fate {
 
 /// What the quorum agrees on beside the records.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Agreed {
+pub(super) struct QuorumAgreement {
     pub(super) seal: Option<QuorumSeal>,
     pub(super) order: Option<StandingOrder>,
 }
 
 enum LogRequest {
-    Agree(Box<dyn FnOnce(&mut Agreed) + Send>, oneshot::Sender<Result<()>>),
+    Agree(Box<dyn FnOnce(&mut QuorumAgreement) + Send>, oneshot::Sender<Result<()>>),
     Append(Box<Append>, oneshot::Sender<Result<Position>>),
     End(oneshot::Sender<Result<Position>>),
 }
@@ -50,7 +50,7 @@ struct Member {
     image: MetadataImage,
     /// The start of its log: older records came in a snapshot.
     start: Offset,
-    agreed: Agreed,
+    agreed: QuorumAgreement,
     asked: VecDeque<LogRequest>,
     news: Arc<Notify>,
 }
@@ -58,7 +58,7 @@ struct Member {
 struct State {
     log: MemLog,
     leader: LeaderAndEpoch,
-    agreed: Agreed,
+    agreed: QuorumAgreement,
     members: BTreeMap<NodeId, Member>,
     random: Random,
     /// The probability that an older image is gone, in percent.
@@ -69,7 +69,7 @@ struct State {
 #[derive(Clone)]
 pub(super) struct Quorum(Arc<Mutex<State>>);
 
-fn nobody(epoch: KRaftLeaderEpoch) -> LeaderAndEpoch {
+fn without_leader(epoch: KRaftLeaderEpoch) -> LeaderAndEpoch {
     LeaderAndEpoch { leader: None, epoch, active: false }
 }
 
@@ -102,15 +102,15 @@ impl State {
 impl Quorum {
     pub(super) fn new(voters: &[NodeId], log: MemLog, random: Random) -> Self {
         let member = || Member {
-            view: nobody(KRaftLeaderEpoch(0)),
+            view: without_leader(KRaftLeaderEpoch(0)),
             image: MetadataImage::empty(),
             start: Offset(0),
-            agreed: Agreed::default(),
+            agreed: QuorumAgreement::default(),
             asked: VecDeque::new(),
             news: Arc::new(Notify::new()),
         };
         let members = voters.iter().map(|id| (*id, member())).collect();
-        let (leader, agreed) = (nobody(KRaftLeaderEpoch(0)), Agreed::default());
+        let (leader, agreed) = (without_leader(KRaftLeaderEpoch(0)), QuorumAgreement::default());
         Self(Arc::new(Mutex::new(State { log, leader, agreed, members, random, images_gone: 0 })))
     }
 
@@ -126,7 +126,7 @@ impl Quorum {
         self.state().leader
     }
 
-    pub(super) fn agreed(&self) -> Agreed {
+    pub(super) fn agreed(&self) -> QuorumAgreement {
         self.state().agreed.clone()
     }
 
@@ -145,7 +145,7 @@ impl Quorum {
     pub(super) fn vacate(&self) {
         let mut state = self.state();
         state.log.resign();
-        state.leader = nobody(state.leader.epoch);
+        state.leader = without_leader(state.leader.epoch);
     }
 
     /// Restarts every member from an old copy of the log.
@@ -153,9 +153,9 @@ impl Quorum {
         let mut state = self.state();
         state.log = state.log.old_copy(end);
         let epoch = state.log.extent().epochs.last().map_or(KRaftLeaderEpoch(0), |(epoch, _)| *epoch);
-        state.leader = nobody(epoch);
+        state.leader = without_leader(epoch);
         for member in state.members.values_mut() {
-            member.view = nobody(epoch);
+            member.view = without_leader(epoch);
             member.image = MetadataImage::empty();
             member.start = Offset(0);
         }
@@ -229,7 +229,7 @@ impl Quorum {
         let log = state.log.clone();
         let Some(member) = state.members.get_mut(&id) else { return };
         member.asked.clear();
-        member.view = nobody(epoch);
+        member.view = without_leader(epoch);
         member.image = image_at_most(&log, member.image.position().end_offset.plus(-back).max(member.start));
     }
 
@@ -325,20 +325,20 @@ impl SimLog {
 
     /// The leader, as far as this member knows.
     pub(super) fn view(&self) -> LeaderAndEpoch {
-        self.member(|member| member.view).unwrap_or(nobody(KRaftLeaderEpoch(0)))
+        self.member(|member| member.view).unwrap_or(without_leader(KRaftLeaderEpoch(0)))
     }
 
-    pub(super) fn agreed(&self) -> Agreed {
+    pub(super) fn agreed(&self) -> QuorumAgreement {
         self.member(|member| member.agreed.clone()).unwrap_or_default()
     }
 
     /// Waits until this member knows of an agreement that `is_wanted`.
-    pub(super) async fn until_agreed(&self, is_wanted: impl Fn(&Agreed) -> bool) -> Agreed {
+    pub(super) async fn until_agreed(&self, is_wanted: impl Fn(&QuorumAgreement) -> bool) -> QuorumAgreement {
         self.until(|member| is_wanted(&member.agreed).then(|| member.agreed.clone())).await
     }
 
     /// Changes the agreement, which only the leader can.
-    pub(super) async fn agree(&self, change: impl FnOnce(&mut Agreed) + Send + 'static) -> Result<()> {
+    pub(super) async fn agree(&self, change: impl FnOnce(&mut QuorumAgreement) + Send + 'static) -> Result<()> {
         self.process.turn().await;
         let (answer, answered) = oneshot::channel();
         self.member(|member| member.asked.push_back(LogRequest::Agree(Box::new(change), answer)));

@@ -120,9 +120,9 @@ pub(super) fn announced(migration_enabled: bool) -> Announcements {
 }
 
 /// Passes the announcements on to a controller.
-pub(super) struct Announced(watch::Receiver<Announcements>, Option<Arc<dyn Announcer>>);
+pub(super) struct AnnouncedControllers(watch::Receiver<Announcements>, Option<Arc<dyn Announcer>>);
 
-impl Announced {
+impl AnnouncedControllers {
     pub(super) fn of(flags: &watch::Sender<Announcements>, own: Option<Arc<dyn Announcer>>) -> Self {
         let mut receiver = flags.subscribe();
         receiver.mark_changed();
@@ -131,7 +131,7 @@ impl Announced {
 }
 
 #[async_trait]
-impl Controllers for Announced {
+impl Controllers for AnnouncedControllers {
     async fn next(&mut self) -> metadata_core::error::Result<Announcements> {
         if self.0.changed().await.is_err() {
             std::future::pending::<()>().await;
@@ -232,7 +232,7 @@ impl World {
             log: Arc::clone(&log),
             zookeeper: Arc::new(SimStore { inner: Arc::clone(&store), watched: Arc::clone(&watched) }),
             projection: Arc::<ZkStore>::clone(&store),
-            controllers: Box::new(Announced::of(&self.flags, None)),
+            controllers: Box::new(AnnouncedControllers::of(&self.flags, None)),
             broker_ids: Box::new(ZkBrokerIds::new(Arc::new(connector()))),
             assigned_replicas: store,
             channel: None,

@@ -7,6 +7,7 @@
 mod awaited_topic;
 mod deleted_controller;
 mod deleted_user;
+mod departed_isr;
 mod down_at_go;
 mod early_dry_run;
 mod emptied_directory;
@@ -62,6 +63,7 @@ struct Scenario {
 const SCENARIOS: &[Scenario] = &[
     Scenario { name: "failed-disk", labels: &["C1"], run: |run| Box::pin(failed_disk::run(run)) },
     Scenario { name: "unseen-restart", labels: &["C2"], run: |run| Box::pin(unseen_restart::run(run)) },
+    Scenario { name: "departed-isr", labels: &["C2"], run: |run| Box::pin(departed_isr::run(run)) },
     Scenario { name: "without-go", labels: &["C3"], run: |run| Box::pin(without_go::run(run)) },
     Scenario { name: "deleted-controller", labels: &["C4"], run: |run| Box::pin(deleted_controller::run(run)) },
     Scenario { name: "two-leaders", labels: &["C4"], run: |run| Box::pin(two_leaders::run(run)) },

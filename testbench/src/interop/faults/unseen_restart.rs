@@ -3,8 +3,6 @@
 //! Kafka does not sync, so the end of the leader's log is lost. If it stays the leader, its followers cut off the same
 //! messages. ZooKeeper's controller compares the brokers' epochs to notice such a restart (`processBrokerChange`).
 
-use std::fs::OpenOptions;
-
 use controller::failure::Failure;
 
 use crate::harness::{Cluster, Run, Setup, until};
@@ -38,9 +36,7 @@ async fn lose_power(run: &Run, cluster: &mut Cluster<'_>, topic: &str, blindness
     if before.leader != Some(cluster.brokers[LEADER].id) || before.isr.len() < 2 {
         return Err(Failure::failed(format!("broker {LEADER} should lead, with a follower")).why(before.to_string()));
     }
-    let segment = cluster.brokers[LEADER].replica_dir(&format!("{topic}-0"))?.join("00000000000000000000.log");
-    let file = OpenOptions::new().write(true).open(&segment).map_err(Failure::unwritten(&segment))?;
-    let on_disk = file.metadata().map_err(Failure::unwritten(&segment))?.len();
+    let synced_end = cluster.brokers[LEADER].synced_end(&format!("{topic}-0"))?;
     cluster.client.write(0, topic, 0, 500).await?;
 
     match blindness {
@@ -55,7 +51,7 @@ async fn lose_power(run: &Run, cluster: &mut Cluster<'_>, topic: &str, blindness
     }
     run.step(format_args!("broker {LEADER} loses power and the last 500 messages of {topic}-0, and starts again"));
     cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;
-    file.set_len(on_disk).map_err(Failure::unwritten(&segment))?;
+    synced_end.truncate()?;
     cluster.brokers[LEADER].launch()?;
     let znode = cluster.brokers[LEADER].znode();
     until("the broker is back in ZooKeeper", async || cluster.zookeeper.has(&znode).await).await?;

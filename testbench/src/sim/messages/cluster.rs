@@ -15,9 +15,9 @@ use super::broker::{Broker, Mode, PORT, Run, Session};
 use super::judge::Judge;
 use super::kafka_controller::KafkaController;
 use super::network::{Host, Wires, host_of};
-use super::replica::{Fetched, Log, Message, PartitionState, Partitions, Place};
+use super::replica::{FetchResult, Log, Message, PartitionState, Partitions, Place};
 use super::znodes::{DISK_FAILURES, Znodes, config_json, create_cluster};
-use super::{Shared, listener, requests};
+use super::{SharedState, listener, requests};
 use crate::governed::announce;
 use crate::seed::{Random, SeedBroker, register};
 use crate::sim::net::Net;
@@ -124,7 +124,7 @@ impl Cluster {
     }
 
     /// `shared` is this cluster, for the tasks of brokers that start.
-    pub(super) fn run_round(&mut self, shared: &Shared<Self>) {
+    pub(super) fn run_round(&mut self, shared: &SharedState<Self>) {
         self.rounds += 1;
         let ids: Vec<i32> = self.brokers.keys().copied().collect();
         for id in &ids {
@@ -140,7 +140,7 @@ impl Cluster {
         }
     }
 
-    fn start_if_due(&mut self, id: i32, shared: &Shared<Self>) {
+    fn start_if_due(&mut self, id: i32, shared: &SharedState<Self>) {
         let Some(broker) = self.brokers.get_mut(&id).filter(|it| it.run.is_none() && it.starts_at <= Instant::now())
         else {
             return;
@@ -280,13 +280,13 @@ impl Cluster {
         known: &PartitionState,
         (id, broker_epoch): (i32, i64),
         log: &Log,
-    ) -> Option<Fetched> {
+    ) -> Option<FetchResult> {
         let leader = self.brokers.get_mut(&known.leader)?;
         let run = leader.run.as_mut().filter(|run| run.is_serving && !run.process.is_paused())?;
         let replica = run.replicas.get_mut(place).filter(|it| it.state.leader_epoch == known.leader_epoch)?;
         let own = leader.logs.get(place).filter(|own| own.topic_id == log.topic_id)?;
         let (leadership, fetched) = (replica.leadership.as_mut()?, own.read(log.end(), log.last_epoch()));
-        if matches!(fetched, Fetched::Messages(_)) {
+        if matches!(fetched, FetchResult::Messages(_)) {
             let is_same_run = |epoch: &i64| *epoch == -1 || broker_epoch == -1 || *epoch == broker_epoch;
             let is_eligible = run.metadata.eligible.get(&id).is_some_and(is_same_run);
             let ends = (log.end(), own.end());

@@ -5,7 +5,7 @@
 //!
 //! | in that time | why Kafka loses them too |
 //! | --- | --- |
-//! | no other replica in the ISR works, or all have left together | any one may be the last in the ISR, and the others truncate to its log |
+//! | no other replica in the ISR works, or all have left together, each for a fault of its own | any one may be elected, and the others truncate to its log (`interop faults departed-isr`) |
 //! | a broker is elected controller | it does not know that the replica's broker was restarted |
 //!
 //! So is a loss in a partition that the controllers have named, if the operator has accepted it with `--despite-loss`.
@@ -78,6 +78,11 @@ impl Rule {
         let (id, never) = self.describe();
         Broken { id, never, how: how.into() }
     }
+}
+
+/// Whether a controller that has been working since then has had the time to deal with what happened `at`.
+fn is_handled(working_since: Option<Instant>, at: Instant) -> bool {
+    working_since.is_some_and(|since| since.max(at).elapsed() >= HANDLED_WITHIN)
 }
 
 /// What producers were told about one partition.
@@ -192,11 +197,6 @@ impl Judge {
         self.producer_ids.push((broker, block));
     }
 
-    /// Whether a controller has had the time to deal with what happened `at`.
-    fn is_handled(&self, at: Instant) -> bool {
-        self.working_since.is_some_and(|since| since.max(at).elapsed() >= HANDLED_WITHIN)
-    }
-
     /// Checks one change of a partition.
     fn check_change(&mut self, (topic, number): &Place, was: &PartitionState, is: &PartitionState, may_fall: bool) {
         if is.leader_epoch < was.leader_epoch && !may_fall {
@@ -205,7 +205,7 @@ impl Judge {
                 format!("{topic}-{number}: from {} to {}", was.leader_epoch, is.leader_epoch),
             );
         }
-        if is.leader == NO_LEADER {
+        if is.leader == NO_LEADER && was.isr.iter().all(|id| self.suspects.contains_key(id)) {
             self.excuse_where(|(name, index), is_exposed| name == topic && index == number && is_exposed);
         }
         let is_asked_for = self.proposed.contains(&(was.topic_id, *number, was.partition_epoch));
@@ -263,7 +263,9 @@ impl Cluster {
         let before = std::mem::replace(&mut self.judge.holder, znodes.holder);
         if znodes.holder == RoleHolder::Quorum && before != RoleHolder::Quorum {
             self.net.state().trace.count("claims", format_args!("in {state}"));
-            if !is_copied && quorum.agreed().order.is_none() {
+            // After the copy the role only changes hands if the operator overrules a broker.
+            let is_ordered = if is_copied { self.has_two_controllers } else { quorum.agreed().order.is_some() };
+            if !is_ordered {
                 self.judge.report(Rule::UnorderedClaim, format!("/controller was {before:?}"));
             }
         }
@@ -299,7 +301,9 @@ impl Cluster {
         }
         let is_out = |other: &i32, place: &Place| {
             let offline = self.brokers.get(other).and_then(|broker| broker.offline_since(place));
-            offline.or(self.judge.halted.get(other).copied()).is_some_and(|since| self.judge.is_handled(since))
+            offline
+                .or(self.judge.halted.get(other).copied())
+                .is_some_and(|since| is_handled(self.judge.working_since, since))
         };
         let needy = self.judge.decided.iter().find(|(place, state)| {
             let (others, least) =
@@ -318,7 +322,9 @@ impl Cluster {
 
     /// Judges what takes time.
     pub(super) fn judge_round(&mut self, controllers: &Controllers) {
-        if self.znodes().holder != RoleHolder::Quorum {
+        let znodes = self.znodes();
+        let has_changed = || znodes.holder != self.judge.holder || znodes.partitions != self.judge.decided;
+        if znodes.holder != RoleHolder::Quorum && has_changed() {
             self.judge_step(&controllers.quorum);
         }
         let leader = controllers.leader().filter(|(id, _)| controllers.quorum.believes(*id));
@@ -361,8 +367,7 @@ impl Cluster {
             self.judge.halted.remove(id);
             self.judge.permitted.take_if(|(permitted, runs)| permitted == id && *runs < broker.runs);
         }
-        let suspects = std::mem::take(&mut self.judge.suspects);
-        self.judge.suspects = suspects.into_iter().filter(|(_, at)| !self.judge.is_handled(*at)).collect();
+        self.judge.suspects.retain(|_, at| !is_handled(self.judge.working_since, *at));
     }
 
     /// A leader must have every message that was acknowledged in its epoch or an earlier one.
@@ -401,18 +406,17 @@ impl Judge {
         place: &Place,
         Observation { state, working, is_neglected, is_settled }: &Observation,
     ) {
-        let Some(mut ledger) = self.ledgers.remove(place) else { return };
+        let working_since = self.working_since;
+        let Some(ledger) = self.ledgers.get_mut(place) else { return };
         ledger.is_excused &= !is_settled;
-        ledger.exposed.retain(|id, at| state.isr.contains(id) && !self.is_handled(*at));
-        let has_no_other = state.leader == NO_LEADER || working.iter().all(|id| ledger.exposed.contains_key(id));
-        if has_no_other && !ledger.exposed.is_empty() {
-            ledger.excuse();
-            self.has_excused = true;
-        }
+        ledger.exposed.retain(|id, at| state.isr.contains(id) && !is_handled(working_since, *at));
         ledger.neglected_since = is_neglected.then(|| ledger.neglected_since.unwrap_or_else(Instant::now));
-        if ledger.neglected_since.is_some_and(|since| since.elapsed() >= HANDLED_WITHIN) {
+        let is_overdue = ledger.neglected_since.is_some_and(|since| since.elapsed() >= HANDLED_WITHIN);
+        if !ledger.exposed.is_empty() && working.iter().all(|id| ledger.exposed.contains_key(id)) {
+            self.excuse_where(|other, _| other == place);
+        }
+        if is_overdue {
             self.report(Rule::FalseHealth, format!("{}-{} could be led by one of {working:?}", place.0, place.1));
         }
-        self.ledgers.insert(place.clone(), ledger);
     }
 }

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::Shared;
+use super::SharedState;
 use super::broker::{Broker, Mode, PORT, Run};
 use super::cluster::{Cluster, ROUND};
 use super::network::{Host, host_of};
@@ -39,7 +39,7 @@ fn place(topic: &TopicName, number: i32) -> Place {
 }
 
 /// Opens the listener once the broker serves clients, and answers until it is dropped.
-pub(super) async fn serve(cluster: Shared<Cluster>, id: i32, host: Host) {
+pub(super) async fn serve(cluster: SharedState<Cluster>, id: i32, host: Host) {
     while !cluster.lock().brokers.get(&id).and_then(Broker::awake).is_some_and(|run| run.is_serving) {
         sleep(ROUND / 4).await;
     }
@@ -52,7 +52,7 @@ pub(super) async fn serve(cluster: Shared<Cluster>, id: i32, host: Host) {
 }
 
 /// Answers until the connection ends, or a request is not one for this broker.
-async fn converse(cluster: Shared<Cluster>, id: i32, mut stream: Box<dyn Stream>) -> Option<()> {
+async fn converse(cluster: SharedState<Cluster>, id: i32, mut stream: Box<dyn Stream>) -> Option<()> {
     loop {
         let mut frame = vec![0; usize::try_from(stream.read_i32().await.ok()?).ok()?];
         stream.read_exact(&mut frame).await.ok()?;

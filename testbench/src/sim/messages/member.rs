@@ -22,25 +22,25 @@ use store_kraft::log::SnapshotId;
 use store_kraft::{Attended, Commits, QuorumLog, QuorumMember, QuorumSeal, QuorumStatus, StandingOrder, Task};
 use tokio::sync::watch;
 
-use super::Shared;
+use super::SharedState;
 use super::network::host_of;
 use crate::sim::content;
 use crate::sim::process::Process;
 use crate::sim::quorum::SimLog;
-use crate::sim::world::{Announced, Announcements, VOTERS};
+use crate::sim::world::{AnnouncedControllers, Announcements, VOTERS};
 
 /// What the members tell each other beside the log. It arrives at once.
 #[derive(Clone)]
 pub(super) struct Gossip {
     pub(super) announcements: watch::Sender<Announcements>,
     watermark: watch::Sender<Option<ZkWatermark>>,
-    taken: Shared<Option<Taken>>,
+    taken: SharedState<Option<Taken>>,
 }
 
 impl Gossip {
     pub(super) fn new() -> Self {
         let announcements = watch::Sender::new(VOTERS.map(|id| (id, None)).into());
-        Self { announcements, watermark: watch::Sender::new(None), taken: Shared::new(None) }
+        Self { announcements, watermark: watch::Sender::new(None), taken: SharedState::new(None) }
     }
 }
 
@@ -171,7 +171,7 @@ impl QuorumLog for Member {
 
     fn controllers(&self) -> Box<dyn Controllers> {
         let own = OwnAnnouncer { id: self.log.id, process: Arc::clone(&self.log.process), gossip: self.gossip.clone() };
-        Box::new(Announced::of(&self.gossip.announcements, Some(Arc::new(own))))
+        Box::new(AnnouncedControllers::of(&self.gossip.announcements, Some(Arc::new(own))))
     }
 
     async fn add_voter(&self, _: NodeId, _: &str) -> Result<()> {
@@ -228,7 +228,7 @@ impl QuorumLog for Member {
         self.folder.clone()
     }
 
-    fn attend(&self, _what: &'static str, task: Task) -> Attended {
+    fn attend_boxed(&self, _what: &'static str, task: Task) -> Attended {
         tokio::spawn(task).abort_handle().into()
     }
 

@@ -62,15 +62,15 @@ const REFUSED_FOR: Duration = Duration::from_secs(90);
 const EVENTS_KEPT: usize = 300;
 
 /// State that several tasks use.
-struct Shared<T>(Arc<Mutex<T>>);
+struct SharedState<T>(Arc<Mutex<T>>);
 
-impl<T> Clone for Shared<T> {
+impl<T> Clone for SharedState<T> {
     fn clone(&self) -> Self {
         Self(Arc::clone(&self.0))
     }
 }
 
-impl<T> Shared<T> {
+impl<T> SharedState<T> {
     fn new(value: T) -> Self {
         Self(Arc::new(Mutex::new(value)))
     }
@@ -98,8 +98,8 @@ pub(super) async fn run(seed: u64) -> Result<History, String> {
     let net = Arc::new(Net::new(FakeZooKeeper::new(), None, Random::of(seed, "sim net", 0)));
     net.state().trace.keep(EVENTS_KEPT);
     let wires = Arc::new(Wires::new(seed));
-    let cluster = Shared::new(Cluster::draw(seed, Arc::clone(&net), Arc::clone(&wires))?);
-    let controllers = Shared::new(Controllers::new(seed, Arc::clone(&net), wires)?);
+    let cluster = SharedState::new(Cluster::draw(seed, Arc::clone(&net), Arc::clone(&wires))?);
+    let controllers = SharedState::new(Controllers::new(seed, Arc::clone(&net), wires)?);
     let mut faults = Faults::draw(seed, &mut cluster.lock());
     let mut operator = pin!(Operator::draw(seed, cluster.clone(), controllers.clone()).run());
     let (mut end, mut step, mut round) = (None, BUSY_STEP, Instant::now());
@@ -130,6 +130,9 @@ pub(super) async fn run(seed: u64) -> Result<History, String> {
         let Some(calm) = faults.calm_for() else { continue };
         let unsettled = brokers.unsettled().next().cloned();
         match (end, unsettled) {
+            (Some("finalized"), _) if brokers.must_be_refused && !brokers.judge.has_excused => {
+                break Some(Rule::Loss.broken("a cluster with a rewritten topic id is finalized"));
+            }
             (Some(_), None) => break None,
             _ if brokers.must_be_refused && calm >= REFUSED_FOR => break None,
             _ if calm < FINISHED_WITHIN => {}

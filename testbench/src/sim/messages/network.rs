@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, W
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::Shared;
+use super::SharedState;
 use crate::seed::Random;
 use crate::sim::process::Process;
 
@@ -37,14 +37,14 @@ pub(super) fn host_of(id: i32) -> String {
 pub(super) struct Wires {
     seed: u64,
     /// By `host:port`.
-    listeners: Shared<BTreeMap<String, (Host, mpsc::UnboundedSender<Connection>)>>,
+    listeners: SharedState<BTreeMap<String, (Host, mpsc::UnboundedSender<Connection>)>>,
     /// Pairs of nodes, of which the first can't reach the listeners of the second.
-    blocked: Shared<BTreeSet<(i32, i32)>>,
+    blocked: SharedState<BTreeSet<(i32, i32)>>,
 }
 
 impl Wires {
     pub(super) fn new(seed: u64) -> Self {
-        Self { seed, listeners: Shared::new(BTreeMap::new()), blocked: Shared::new(BTreeSet::new()) }
+        Self { seed, listeners: SharedState::new(BTreeMap::new()), blocked: SharedState::new(BTreeSet::new()) }
     }
 
     pub(super) fn block(&self, from: i32, to: i32) {

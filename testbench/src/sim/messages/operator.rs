@@ -15,7 +15,7 @@ use super::broker::Mode;
 use super::cluster::{Cluster, ROUND};
 use super::controllers::Controllers;
 use super::znodes::RoleHolder;
-use super::{Shared, draw_one, draw_seconds};
+use super::{SharedState, draw_one, draw_seconds};
 use crate::seed::Random;
 
 /// Where the operator wants to end.
@@ -29,8 +29,8 @@ enum Goal {
 }
 
 pub(super) struct Operator {
-    cluster: Shared<Cluster>,
-    controllers: Shared<Controllers>,
+    cluster: SharedState<Cluster>,
+    controllers: SharedState<Controllers>,
     random: Random,
     goal: Goal,
     /// The last refusal, so that the trace has each only once.
@@ -51,7 +51,7 @@ impl Cluster {
 }
 
 impl Operator {
-    pub(super) fn draw(seed: u64, cluster: Shared<Cluster>, controllers: Shared<Controllers>) -> Self {
+    pub(super) fn draw(seed: u64, cluster: SharedState<Cluster>, controllers: SharedState<Controllers>) -> Self {
         use Goal::{Finalized, Rollback, Trial};
 
         let mut random = Random::of(seed, "sim operator", 0);

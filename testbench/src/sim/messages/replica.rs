@@ -92,25 +92,25 @@ impl Log {
     }
 
     /// The answer to a follower whose log ends at `end`, with `last_epoch` (KIP-101, KIP-595).
-    pub(super) fn read(&self, end: usize, last_epoch: i32) -> Fetched {
+    pub(super) fn read(&self, end: usize, last_epoch: i32) -> FetchResult {
         match self.end_of_epoch(last_epoch) {
-            (epoch, own_end) if epoch < last_epoch || own_end < end => Fetched::Diverging { epoch, end: own_end },
-            _ => Fetched::Messages(self.messages[end..].iter().take(FETCHED_MAX).copied().collect()),
+            (epoch, own_end) if epoch < last_epoch || own_end < end => FetchResult::Diverging { epoch, end: own_end },
+            _ => FetchResult::Messages(self.messages[end..].iter().take(FETCHED_MAX).copied().collect()),
         }
     }
 
     /// Applies the leader's answer.
-    pub(super) fn follow(&mut self, fetched: Fetched) {
+    pub(super) fn follow(&mut self, fetched: FetchResult) {
         match fetched {
-            Fetched::Messages(messages) => self.messages.extend(messages),
-            Fetched::Diverging { epoch, end } => self.truncate(end.min(self.end_of_epoch(epoch).1)),
+            FetchResult::Messages(messages) => self.messages.extend(messages),
+            FetchResult::Diverging { epoch, end } => self.truncate(end.min(self.end_of_epoch(epoch).1)),
         }
     }
 }
 
 /// A leader's answer to a follower.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Fetched {
+pub(super) enum FetchResult {
     Messages(Vec<Message>),
     /// The follower has messages that the leader lacks, at the latest from the end of this epoch on.
     Diverging {

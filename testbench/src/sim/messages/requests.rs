@@ -11,7 +11,7 @@ use metadata_core::id::{NodeId, PartitionId};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
-use super::Shared;
+use super::SharedState;
 use super::broker::{Broker, Mode, PORT, Run};
 use super::cluster::{Cluster, ROUND};
 use super::controllers::quorum_addresses;
@@ -33,7 +33,7 @@ const FETCHED_WITHIN: Duration = Duration::from_secs(2);
 const STOPPED_WITHIN: [Duration; 2] = [Duration::from_secs(15), Duration::from_secs(60)];
 
 /// Sends a broker's requests until it is dropped.
-pub(super) async fn run(cluster: Shared<Cluster>, id: i32, mode: Mode, host: Host) {
+pub(super) async fn run(cluster: SharedState<Cluster>, id: i32, mode: Mode, host: Host) {
     let quorum = Arc::new(Controllers::new(CLUSTER_ID, quorum_addresses(), Arc::new(host.clone())));
     let sender =
         || Sender { cluster: cluster.clone(), id, mode, host: host.clone(), quorum: &quorum, last: (None, None) };
@@ -52,7 +52,7 @@ pub(super) async fn run(cluster: Shared<Cluster>, id: i32, mode: Mode, host: Hos
 /// One of a broker's channels to its controller (`NodeToControllerRequestThread`). Its loops return once the broker no
 /// longer runs.
 struct Sender<'a> {
-    cluster: Shared<Cluster>,
+    cluster: SharedState<Cluster>,
     id: i32,
     mode: Mode,
     host: Host,
