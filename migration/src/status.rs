@@ -39,6 +39,8 @@ pub struct Status {
     pub leadership: Option<KraftLeadership>,
     /// Whether the leader may serve brokers. It is always assumed unless the log is in state MIGRATION.
     pub authority: Authority,
+    /// Whether the brokers' own controller is known to be deposed, even if this leader has no claim at the moment.
+    pub holds_role: bool,
     /// The present claim of ZooKeeper.
     pub claimed: Option<Claimed>,
     /// Why nothing goes on; `None` while something does.
@@ -150,6 +152,7 @@ impl Status {
             voters: BTreeMap::new(),
             unserved: Vec::new(),
             serves_brokers: false,
+            holds_role: false,
         }
     }
 

@@ -1,6 +1,8 @@
 //! Registrations, heartbeats and shutdowns of brokers (KIP-631). The registrar writes them to the log
 //! (`migration::registrar`); this module only has the responses, and the timeout of sessions.
 
+mod heartbeats;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -18,6 +20,7 @@ use migration::MigrationHandle;
 use migration::gate::WriteClass;
 use tokio::time::{Instant, timeout};
 
+use self::heartbeats::Heartbeats;
 use super::admission::Admission;
 use crate::convert::{from_kafka, node, topic_name};
 use crate::decide::shut_down::{led_by, shut_down};
@@ -46,8 +49,7 @@ pub(super) struct Lifecycle {
     migration: MigrationHandle,
     writer: MetadataWriter,
     admission: Arc<Admission>,
-    /// When each broker was last heard, and in which epoch. A new leader may hear one before it has looked at the sessions.
-    heard: Mutex<BTreeMap<NodeId, (KRaftLeaderEpoch, Instant)>>,
+    heard: Mutex<Heartbeats>,
 }
 
 impl Lifecycle {
@@ -195,7 +197,7 @@ impl Lifecycle {
     }
 
     fn hear(&self, id: NodeId, epoch: KRaftLeaderEpoch) {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner).insert(id, (epoch, Instant::now()));
+        self.heard.lock().unwrap_or_else(PoisonError::into_inner).record(id, epoch, Instant::now());
     }
 
     /// Ends the sessions of brokers that were not heard for `session`. A broker that is unfenced in the log has a
@@ -204,24 +206,23 @@ impl Lifecycle {
         while let Ok(LeaderAndEpoch { epoch, active, .. }) = self.log.leadership(None).await {
             match active {
                 true => self.end_sessions(epoch, session),
-                false => self.heard.lock().unwrap_or_else(PoisonError::into_inner).clear(),
+                false => *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Heartbeats::default(),
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
 
     fn end_sessions(&self, epoch: KRaftLeaderEpoch, session: Duration) {
-        let (now, image) = (Instant::now(), self.log.image());
-        let ended: Vec<NodeId> = {
-            let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-            heard.retain(|_, (of, _)| *of >= epoch);
-            for (id, broker) in image.cluster().brokers() {
-                if !broker.fenced && broker_registry::watched_czxid(broker.incarnation_id).is_none() {
-                    heard.entry(id).or_insert((epoch, now));
-                }
-            }
-            heard.extract_if(.., |_, (_, at)| now.duration_since(*at) >= session).map(|(id, _)| id).collect()
-        };
+        let image = self.log.image();
+        let sends_heartbeats =
+            |broker: &BrokerRegistration| broker_registry::watched_czxid(broker.incarnation_id).is_none();
+        let unfenced = image.cluster().brokers().filter(|(_, it)| !it.fenced && sends_heartbeats(it)).map(|(id, _)| id);
+        let ended = self.heard.lock().unwrap_or_else(PoisonError::into_inner).take_expired(
+            epoch,
+            unfenced,
+            session,
+            Instant::now(),
+        );
         for id in ended {
             // A fenced broker has shut down cleanly, or was never unfenced.
             if image.cluster().broker(id).is_some_and(|broker| !broker.fenced) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use metadata_core::record::ZkMigrationState;
 use migration::{Authority, State};
 use serde::{Deserialize, Serialize};
 
@@ -10,12 +11,16 @@ use crate::quorum::why_nobody_leads;
 
 const IN_DOUBT: &str = "another controller may be active in ZooKeeper, so no broker is served until that is settled";
 
+const UNCOPIED: &str =
+    "a takeover is held up before the end of the copy, so the brokers may have no controller: see `status`";
+
 /// The health of a controller, in figures that cost the same however large the cluster is. A status contains more, but
 /// needs a look through the whole image.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HealthReport {
     /// Why this controller can't do its part now, or, on the leader, which broker does not work with it, or which
-    /// settings differ; `None` while all is well. Waiting for a broker or an operator is not such a reason.
+    /// settings differ; `None` while all is well. Waiting for a broker or an operator is not such a reason, while the
+    /// brokers have a controller.
     pub unfit: Option<String>,
     /// The driver's state, as Kafka spells it.
     pub driver_state: String,
@@ -46,16 +51,21 @@ impl Controller {
         let status = watch.borrow();
         let inactive = self.why_sealed().or_else(|| why_nobody_leads(&quorum));
         let in_doubt = || (status.authority == Authority::InDoubt).then(|| IN_DOUBT.to_owned());
-        let lack = || {
-            // During the copy and the first requests to the brokers the migration is still at work, so a lack is not a
-            // fault. But a leader that can't read `/brokers/ids` elects no leaders for those brokers, in any state.
-            let is_blind = status.leadership.is_some() && self.handle.brokers_in_zookeeper().borrow().is_none();
-            lacks.into_iter().next().filter(|_| status.state == State::DualWrite || is_blind)
+        // During the copy and the first requests to the brokers the migration is still at work, so a lack is not a fault.
+        // But a leader that can't go on, or can't read `/brokers/ids`, elects no leaders for those brokers.
+        let is_blind = status.leadership.is_some() && self.handle.brokers_in_zookeeper().borrow().is_none();
+        let is_stalled = is_blind || status.reason.is_some();
+        let lack = || lacks.into_iter().next().filter(|_| status.state == State::DualWrite || is_stalled);
+        let uncopied = || {
+            let may_hold_role = status.holds_role || is_blind && self.log.standing_order().is_some();
+            (status.log_state == ZkMigrationState::PreMigration && may_hold_role && is_stalled)
+                .then(|| UNCOPIED.to_owned())
         };
         HealthReport {
             unfit: inactive
                 .or_else(in_doubt)
                 .or_else(|| self.restore_warning(&status))
+                .or_else(uncopied)
                 .or_else(lack)
                 .or(other_settings),
             driver_state: status.state.to_string(),

@@ -6,7 +6,7 @@ use metadata_core::id::KRaftLeaderEpoch;
 use metadata_core::leadership::KraftLeadership;
 use metadata_core::store::Claimed;
 
-use super::decision::Decision;
+use super::decision::{Decision, MarkerFinding};
 use super::effect::{Effect, Order};
 use super::event::{Answer, Event, EventKind};
 use super::facts::Facts;
@@ -42,8 +42,8 @@ pub struct Driver {
     pub leadership: Option<KraftLeadership>,
     /// The present claim of ZooKeeper, from its success until the driver stops using it.
     pub claimed: Option<Claimed>,
-    /// Whether ZooKeeper's controller role was taken under this leadership. Unlike the claim, this outlasts failures,
-    /// because the role is not given back.
+    /// Whether ZooKeeper's controller role was taken under this leadership, or by an earlier leader that did not finish
+    /// the copy. Unlike the claim, this outlasts failures, because the role is not given back.
     pub holds_role: bool,
     /// Why nothing goes on, in the words of the last failure or verdict; cleared by progress.
     pub reason: Option<Reasons>,
@@ -206,6 +206,7 @@ impl Driver {
         } else if self.failed_by.is_none() {
             self.progress();
         }
+        self.holds_role |= facts.marker == MarkerFinding::Unwritten;
         // The controller that was active in ZooKeeper in the meantime has the role now.
         self.holds_role &= decision != Decision::ZkGoverned;
     }

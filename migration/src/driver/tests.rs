@@ -521,6 +521,16 @@ fn the_role_outlasts_the_claim_until_another_leads_or_governs() {
 }
 
 #[test]
+fn a_new_leader_inherits_the_role_of_one_that_did_not_finish_the_copy() {
+    for (marker, holds_role) in [(MarkerFinding::Absent, false), (MarkerFinding::Unwritten, true)] {
+        let mut driver = Driver::default();
+        step(&mut driver, gained(2));
+        step(&mut driver, facts(LogFinding::Pre, marker));
+        assert_eq!((driver.state, driver.holds_role), (State::WaitForBrokers, holds_role), "{marker:?}");
+    }
+}
+
+#[test]
 fn a_failure_stays_the_reason_while_the_brokers_are_looked_at_again_and_a_verdict_does_not() {
     let mut driver = Driver::default();
     step(&mut driver, gained(1));

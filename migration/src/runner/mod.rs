@@ -639,6 +639,7 @@ impl Migration {
             status.log_end = image.position();
             status.zookeeper_at = self.zookeeper_at;
             status.leadership = self.driver.leadership;
+            status.holds_role = holds_role;
             status.claimed = self.driver.claimed;
             status.reason.clone_from(&self.driver.reason);
             status.waiting = waiting;

@@ -212,7 +212,9 @@ impl Registry {
             return assessment.with_untold(&self.troubles.borrow());
         }
         let (probes, left_out) = self.probes_and_left_out(image);
-        assessment.with_probes(&probes).leaving_out(&left_out)
+        let assessment = assessment.with_probes(&probes).leaving_out(&left_out);
+        let holds_role = self.settings.borrow().holds_role;
+        if holds_role { assessment.resuming(&self.ended_runs(image)) } else { assessment }
     }
 
     /// The probes of the runs that the log has, and the brokers that are left out, under the present leadership.

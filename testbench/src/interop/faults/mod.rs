@@ -14,6 +14,7 @@ mod emptied_directory;
 mod failed_disk;
 mod failing_trial;
 mod hidden_settings;
+mod interrupted_takeover;
 mod left_out_broker;
 mod moved_settings;
 mod no_spare_replica;
@@ -64,6 +65,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "failed-disk", labels: &["C1"], run: |run| Box::pin(failed_disk::run(run)) },
     Scenario { name: "unseen-restart", labels: &["C2"], run: |run| Box::pin(unseen_restart::run(run)) },
     Scenario { name: "departed-isr", labels: &["C2"], run: |run| Box::pin(departed_isr::run(run)) },
+    Scenario { name: "interrupted-takeover", labels: &["C2"], run: |run| Box::pin(interrupted_takeover::run(run)) },
     Scenario { name: "without-go", labels: &["C3"], run: |run| Box::pin(without_go::run(run)) },
     Scenario { name: "deleted-controller", labels: &["C4"], run: |run| Box::pin(deleted_controller::run(run)) },
     Scenario { name: "two-leaders", labels: &["C4"], run: |run| Box::pin(two_leaders::run(run)) },

@@ -90,7 +90,7 @@ fn is_handled(working_since: Option<Instant>, at: Instant) -> bool {
 struct Ledger {
     /// Each acknowledged message with its offset; `None` if its loss is excused.
     acknowledged: Vec<Option<(usize, Message)>>,
-    /// Until the partition is in sync again, nothing that is acknowledged counts.
+    /// Until the partition has recovered, nothing that is acknowledged counts.
     is_excused: bool,
     /// The replicas that have lost messages while they were in the ISR, and when.
     exposed: BTreeMap<i32, Instant>,
@@ -249,6 +249,14 @@ impl Cluster {
         self.is_led(place, state) && !is_exposed && state.replicas.iter().all(is_in_sync)
     }
 
+    /// Whether every follower's log is the beginning of the leader's. It need not be so in sync: a leader that has lost
+    /// messages and keeps its epoch writes others at their offsets, which Kafka's followers don't notice.
+    fn logs_agree(&self, place: &Place, state: &PartitionState) -> bool {
+        let messages = |id: &i32| Some(&self.brokers.get(id)?.logs.get(place)?.messages);
+        let leaders = messages(&state.leader);
+        state.replicas.iter().all(|id| leaders.zip(messages(id)).is_some_and(|(leaders, own)| leaders.starts_with(own)))
+    }
+
     /// The partitions of producers that lack a leader, or a replica that works and is in sync.
     pub(super) fn unsettled(&self) -> impl Iterator<Item = &Place> {
         let known = self.judge.decided.iter().filter(|(place, _)| self.judge.knows(place));
@@ -347,8 +355,9 @@ impl Cluster {
                 let can_lead = |id: &i32| self.is_sound(*id) && self.is_online(*id, place, state);
                 let working: Vec<_> = state.isr.iter().copied().filter(can_lead).collect();
                 let is_neglected = !self.is_led(place, state) && !working.is_empty() && is_healthy();
-                let is_settled = self.is_settled(place, state);
-                (place.clone(), Observation { state: state.clone(), working, is_neglected, is_settled })
+                let is_excused = self.judge.ledgers.get(place).is_some_and(|ledger| ledger.is_excused);
+                let has_recovered = is_excused && self.is_settled(place, state) && self.logs_agree(place, state);
+                (place.clone(), Observation { state: state.clone(), working, is_neglected, has_recovered })
             })
             .collect();
         observations.iter().for_each(|(place, seen)| self.judge.follow_partition(place, seen));
@@ -397,18 +406,19 @@ struct Observation {
     working: Vec<i32>,
     /// Whether none does, while the controller reports good health.
     is_neglected: bool,
-    is_settled: bool,
+    /// Whether its losses were excused, and all replicas have the same messages again.
+    has_recovered: bool,
 }
 
 impl Judge {
     fn follow_partition(
         &mut self,
         place: &Place,
-        Observation { state, working, is_neglected, is_settled }: &Observation,
+        Observation { state, working, is_neglected, has_recovered }: &Observation,
     ) {
         let working_since = self.working_since;
         let Some(ledger) = self.ledgers.get_mut(place) else { return };
-        ledger.is_excused &= !is_settled;
+        ledger.is_excused &= !has_recovered;
         ledger.exposed.retain(|id, at| state.isr.contains(id) && !is_handled(working_since, *at));
         ledger.neglected_since = is_neglected.then(|| ledger.neglected_since.unwrap_or_else(Instant::now));
         let is_overdue = ledger.neglected_since.is_some_and(|since| since.elapsed() >= HANDLED_WITHIN);
