@@ -32,6 +32,13 @@ pub fn has_run_ended(id: NodeId, view: &ClusterView<'_>) -> bool {
     view.sessions.has_expired(id) || has_another_process || has_another_znode
 }
 
+/// Whether a broker is unfenced only because its session has not expired yet: the run that the log has registered has not
+/// been heard under this leadership, and may have died long before it.
+pub fn is_unheard(id: NodeId, view: &ClusterView<'_>) -> bool {
+    let heard = view.sessions.live(id).map(|session| session.request.incarnation_id);
+    view.registered_by_itself(id).is_some_and(|it| !it.fenced && heard != Some(it.incarnation_id))
+}
+
 /// The change to write now, by the table above.
 pub(super) fn retire_previous_run(planned: PlannedChange, view: &ClusterView<'_>) -> Option<PlannedChange> {
     let previous = match (&planned.change, view.registered(planned.id)) {

@@ -658,6 +658,25 @@ fn a_restart_that_no_controller_saw_takes_the_previous_run_out_of_its_partitions
 }
 
 #[test]
+fn a_broker_is_unheard_until_this_leader_has_had_a_heartbeat_of_its_registered_run() {
+    let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
+    world.come(2, 5);
+    world.ask(kraft_request(1, 1)).unwrap();
+    world.settle();
+    let unheard = |world: &World| [1, 2].map(|id| is_unheard(NodeId(id), &world.view()));
+    world.beat(1, heartbeat(world.epoch(1))).unwrap();
+    world.settle();
+    assert_eq!(unheard(&world), [false, false], "broker 2 sends no heartbeats");
+    world.sessions = BrokerSessions::new();
+    assert_eq!(unheard(&world), [true, false], "under a new leader");
+    world.beat(1, heartbeat(world.epoch(1))).unwrap();
+    assert_eq!(unheard(&world), [false, false]);
+    world.sessions.expire(NodeId(1));
+    world.settle();
+    assert_eq!(unheard(&world), [false, false], "a fenced broker is known to be away");
+}
+
+#[test]
 fn a_restart_during_the_copy_is_remembered_until_the_partitions_are_in_the_log() {
     for (holds_role, expected) in [(false, (UNFENCED, BrokerEpoch(9))), (true, (FENCED, BrokerEpoch(5)))] {
         let mut world = World::new();

@@ -49,9 +49,13 @@ impl Controller {
                 .next("`status` shows what the migration waits for"));
         }
         let uncompared = Standing::uncompared_brokers(&*self.log);
+        let unheard = self.handle.unheard_brokers(&image).into_iter();
         let mut report = RollReport::leaving_out(&image, status.brokers.keys().copied(), question, &left_out)
             .with_uncompared(&image, &uncompared)
-            .waiting_also_for(self.lacks(&left_out));
+            .waiting_also_for(self.lacks(&left_out))
+            .waiting_also_for(
+                unheard.map(|id| format!("broker {id} has not sent this controller a heartbeat yet")).collect(),
+            );
         let turned_away = self.service().map(|service| service.turned_away()).unwrap_or_default();
         let turned_away = turned_away.iter().filter(|(id, _)| report.away.contains(&id.0));
         let reasons: Vec<_> = turned_away.map(|(id, refusal)| format!("broker {id} {refusal}")).collect();

@@ -274,9 +274,10 @@ fn judged(verdict: Verdict, is_trial: bool, report: GoReport, status: &Status) -
                 .whys(given_back.troubles)
                 .next("fix these problems, then start the controllers again with the same command for another try"))
         }
-        Verdict::NotGivenBack { lacks, why } => Err(Failure::blocked(
-            "the brokers don't work with the new controllers, and can't get their own one back now",
-        )
+        Verdict::NotGivenBack { lacks, why } => Err(Failure::blocked(match &lacks[..] {
+            [] => "the trial is over, but the brokers can't get their own controller back now",
+            _ => "the brokers don't work with the new controllers, and can't get their own one back now",
+        })
         .whys(lacks)
         .whys(why)
         .next("fix these problems: the controllers retry every 10 seconds")),

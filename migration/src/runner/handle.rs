@@ -290,7 +290,13 @@ impl MigrationHandle {
     /// ([`broker_registry::has_run_ended`]). A controller that serves brokers must take them out of every leadership and
     /// ISR once they are fenced: their next run is not registered before.
     pub fn ended_broker_runs(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
-        self.registry.ended_runs(image)
+        self.registry.brokers_where(image, broker_registry::has_run_ended)
+    }
+
+    /// The brokers that are unfenced in `image`, but that this leader has not heard yet
+    /// ([`broker_registry::is_unheard`]).
+    pub fn unheard_brokers(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
+        self.registry.brokers_where(image, broker_registry::is_unheard)
     }
 
     /// `None` if this controller does not lead.

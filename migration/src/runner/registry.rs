@@ -163,12 +163,16 @@ impl Registry {
             .send_if_modified(|settings| std::mem::replace(&mut settings.holds_role, holds_role) != holds_role);
     }
 
-    /// The brokers whose registration in `image` is of a run that is known to be over.
-    pub(super) fn ended_runs(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
+    /// The brokers in `image` for which a rule of [`broker_registry`] holds, for example [`has_run_ended`].
+    pub(super) fn brokers_where(
+        &self,
+        image: &MetadataImage,
+        holds: fn(NodeId, &ClusterView<'_>) -> bool,
+    ) -> BTreeSet<NodeId> {
         let sessions = self.sessions();
         let (watched, sessions, settings) = (self.present.borrow(), sessions.borrow(), self.settings.borrow());
         let view = ClusterView { image, watched: watched.as_ref(), sessions: &sessions, settings: &settings };
-        image.cluster().brokers().map(|(id, _)| id).filter(|id| has_run_ended(*id, &view)).collect()
+        image.cluster().brokers().map(|(id, _)| id).filter(|id| holds(*id, &view)).collect()
     }
 
     /// Takes the number of replicas of each broker.
@@ -214,7 +218,7 @@ impl Registry {
         let (probes, left_out) = self.probes_and_left_out(image);
         let assessment = assessment.with_probes(&probes).leaving_out(&left_out);
         let holds_role = self.settings.borrow().holds_role;
-        if holds_role { assessment.resuming(&self.ended_runs(image)) } else { assessment }
+        if holds_role { assessment.resuming(&self.brokers_where(image, has_run_ended)) } else { assessment }
     }
 
     /// The probes of the runs that the log has, and the brokers that are left out, under the present leadership.

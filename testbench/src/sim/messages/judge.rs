@@ -92,6 +92,8 @@ struct Ledger {
     acknowledged: Vec<Option<(usize, Message)>>,
     /// Until the partition has recovered, nothing that is acknowledged counts.
     is_excused: bool,
+    /// Whether it has no leader because its whole ISR has left, each member for a fault of its own.
+    has_isr_departed: bool,
     /// The replicas that have lost messages while they were in the ISR, and when.
     exposed: BTreeMap<i32, Instant>,
     /// Since when it has had no leader, although it could have one and the controller reports good health.
@@ -198,16 +200,19 @@ impl Judge {
     }
 
     /// Checks one change of a partition.
-    fn check_change(&mut self, (topic, number): &Place, was: &PartitionState, is: &PartitionState, may_fall: bool) {
+    fn check_change(&mut self, place: &Place, was: &PartitionState, is: &PartitionState, may_fall: bool) {
+        let (topic, number) = place;
         if is.leader_epoch < was.leader_epoch && !may_fall {
             self.report(
                 Rule::FallingEpoch,
                 format!("{topic}-{number}: from {} to {}", was.leader_epoch, is.leader_epoch),
             );
         }
-        if is.leader == NO_LEADER && was.isr.iter().all(|id| self.suspects.contains_key(id)) {
-            self.excuse_where(|(name, index), is_exposed| name == topic && index == number && is_exposed);
+        let has_departed = is.leader == NO_LEADER && was.isr.iter().all(|id| self.suspects.contains_key(id));
+        if let Some(ledger) = self.ledgers.get_mut(place) {
+            ledger.has_isr_departed = has_departed;
         }
+        self.excuse_where(|other, is_exposed| has_departed && is_exposed && other == place);
         let is_asked_for = self.proposed.contains(&(was.topic_id, *number, was.partition_epoch));
         let sound = was.isr.iter().find(|id| !is.isr.contains(id) && !self.suspects.contains_key(id));
         if let Some(id) = sound.filter(|_| is.isr.len() < min_in_sync(topic) && !is_asked_for && !may_fall) {
@@ -422,7 +427,8 @@ impl Judge {
         ledger.exposed.retain(|id, at| state.isr.contains(id) && !is_handled(working_since, *at));
         ledger.neglected_since = is_neglected.then(|| ledger.neglected_since.unwrap_or_else(Instant::now));
         let is_overdue = ledger.neglected_since.is_some_and(|since| since.elapsed() >= HANDLED_WITHIN);
-        if !ledger.exposed.is_empty() && working.iter().all(|id| ledger.exposed.contains_key(id)) {
+        let has_no_other = ledger.has_isr_departed || working.iter().all(|id| ledger.exposed.contains_key(id));
+        if has_no_other && !ledger.exposed.is_empty() {
             self.excuse_where(|other, _| other == place);
         }
         if is_overdue {

@@ -128,6 +128,10 @@ impl Operator {
                 self.cluster.lock().note("go has succeeded");
                 return self.goal != Goal::Trial;
             }
+            // As the refusal advises, if a broker was started by hand.
+            if self.refusal.contains("first take them back to ZooKeeper mode") {
+                self.return_to_zookeeper_mode().await;
+            }
         }
         false
     }
@@ -151,12 +155,7 @@ impl Operator {
             let (remaining, migrated) = (self.in_mode(Mode::ZooKeeper), self.in_mode(Mode::KRaft));
             if matches!(self.goal, Goal::Rollback(after) if migrated.len() >= after) {
                 sleep(draw_seconds(&mut self.random, 0, 40)).await;
-                for id in migrated {
-                    while self.cluster.lock().unsettled().count() > 0 || self.cluster.lock().has_two_controllers {
-                        sleep(ROUND).await;
-                    }
-                    self.restart(id, Mode::ZooKeeper).await;
-                }
+                self.return_to_zookeeper_mode().await;
                 return false;
             }
             let Some(id) = draw_one(&mut self.random, &remaining) else { return true };
@@ -170,6 +169,15 @@ impl Operator {
                 self.restart(id, Mode::KRaft).await;
                 self.pause().await;
             }
+        }
+    }
+
+    async fn return_to_zookeeper_mode(&mut self) {
+        for id in self.in_mode(Mode::KRaft) {
+            while self.cluster.lock().unsettled().count() > 0 || self.cluster.lock().has_two_controllers {
+                sleep(ROUND).await;
+            }
+            self.restart(id, Mode::ZooKeeper).await;
         }
     }
 
