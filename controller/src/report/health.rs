@@ -11,8 +11,7 @@ use crate::quorum::why_nobody_leads;
 
 const IN_DOUBT: &str = "another controller may be active in ZooKeeper, so no broker is served until that is settled";
 
-const UNCOPIED: &str =
-    "a takeover is held up before the end of the copy, so the brokers may have no controller: see `status`";
+const UNCOPIED: &str = "the copy is not finished, and until then the brokers may have no controller: see `status`";
 
 /// The health of a controller, in figures that cost the same however large the cluster is. A status contains more, but
 /// needs a look through the whole image.
@@ -51,15 +50,14 @@ impl Controller {
         let status = watch.borrow();
         let inactive = self.why_sealed().or_else(|| why_nobody_leads(&quorum));
         let in_doubt = || (status.authority == Authority::InDoubt).then(|| IN_DOUBT.to_owned());
-        // During the copy and the first requests to the brokers the migration is still at work, so a lack is not a fault.
-        // But a leader that can't go on, or can't read `/brokers/ids`, elects no leaders for those brokers.
+        // During the first requests to the brokers the migration is still at work, so a lack is not a fault. But a leader
+        // that can't go on, or can't read `/brokers/ids`, elects no leaders for those brokers.
         let is_blind = status.leadership.is_some() && self.handle.brokers_in_zookeeper().borrow().is_none();
         let is_stalled = is_blind || status.reason.is_some();
         let lack = || lacks.into_iter().next().filter(|_| status.state == State::DualWrite || is_stalled);
         let uncopied = || {
             let may_hold_role = status.holds_role || is_blind && self.log.standing_order().is_some();
-            (status.log_state == ZkMigrationState::PreMigration && may_hold_role && is_stalled)
-                .then(|| UNCOPIED.to_owned())
+            (status.log_state == ZkMigrationState::PreMigration && may_hold_role).then(|| UNCOPIED.to_owned())
         };
         HealthReport {
             unfit: inactive
