@@ -156,7 +156,8 @@ mod tests {
     #[test]
     fn scenarios_are_chosen_by_name_or_label_and_unknown_names_are_refused() {
         let chosen = |names, quick| options(names).scenarios(quick).map(|it| it.name).collect::<Vec<_>>();
-        assert_eq!(chosen(&["c2", "failed-disk", "C1"], true), ["failed-disk", "unseen-restart"]);
+        let of_c1_and_c2 = ["failed-disk", "unseen-restart", "departed-isr", "interrupted-takeover"];
+        assert_eq!(chosen(&["c2", "failed-disk", "C1"], true), of_c1_and_c2);
         assert_eq!(chosen(&[], true), QUICK);
         assert_eq!(chosen(&[], false).len(), SCENARIOS.len());
         let refusal = options(&["C1", "failed-disc"]).check().unwrap_err().lines().join("\n");
