@@ -212,7 +212,9 @@ impl Judge {
         if let Some(ledger) = self.ledgers.get_mut(place) {
             ledger.has_isr_departed = has_departed;
         }
-        self.excuse_where(|other, is_exposed| has_departed && is_exposed && other == place);
+        if has_departed {
+            self.excuse_where(|other, is_exposed| is_exposed && other == place);
+        }
         let is_asked_for = self.proposed.contains(&(was.topic_id, *number, was.partition_epoch));
         let sound = was.isr.iter().find(|id| !is.isr.contains(id) && !self.suspects.contains_key(id));
         if let Some(id) = sound.filter(|_| is.isr.len() < min_in_sync(topic) && !is_asked_for && !may_fall) {
