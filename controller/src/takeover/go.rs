@@ -274,14 +274,16 @@ fn judged(verdict: Verdict, is_trial: bool, report: GoReport, status: &Status) -
                 .whys(given_back.troubles)
                 .next("fix these problems, then start the controllers again with the same command for another try"))
         }
-        Verdict::NotGivenBack { lacks, why } => Err(Failure::blocked(match &lacks[..] {
-            [] => "the trial is over, but the brokers can't get their own controller back now",
-            _ => "the brokers don't work with the new controllers, and can't get their own one back now",
-        })
-        .whys(lacks)
-        .whys(why)
-        .next("fix these problems: the controllers retry every 10 seconds")),
+        Verdict::NotGivenBack { lacks, why } => Err(not_given_back(lacks, why)),
     }
+}
+
+fn not_given_back(lacks: Vec<String>, why: Vec<String>) -> Failure {
+    let what = match &lacks[..] {
+        [] => "the trial is over, but the brokers can't get their own controller back now",
+        _ => "the brokers don't work with the new controllers, and can't get their own one back now",
+    };
+    Failure::blocked(what).whys(lacks).whys(why).next("fix these problems: the controllers retry every 10 seconds")
 }
 
 /// The brokers' listeners at which clients find no controller: it is not `found_at` them, and no broker there can
@@ -303,6 +305,12 @@ mod tests {
     use metadata_core::record::{BrokerEndpoint, RegisterBrokerRecord};
 
     use super::*;
+
+    #[test]
+    fn brokers_are_not_blamed_for_a_trial_that_cannot_end() {
+        let blames = |lacks| not_given_back(lacks, Vec::new()).what().contains("brokers don't work");
+        assert_eq!([blames(Vec::new()), blames(vec!["broker 1 has left".to_owned()])], [false, true]);
+    }
 
     #[test]
     fn clients_find_a_controller_where_it_listens_or_a_broker_passes_on_what_they_ask() {
