@@ -14,8 +14,7 @@
 //! | one that does not accept the controller's requests | a channel | any | not ready |
 //!
 //! The operator may leave a broker out that is missing or can't be reached ([`Assessment::leaving_out`]). The
-//! operator's `go` itself is not judged here: it is a condition of the claim, in the table of `migration::driver`. If
-//! a takeover was interrupted after the claim, it waits for no broker that has failed since ([`Assessment::resuming`]).
+//! operator's `go` itself is not judged here: it is a condition of the claim, in the table of `migration::driver`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -131,23 +130,6 @@ impl Assessment {
                 reason.is_absence() || !is_present && matches!(reason, UnreadyReason::Untold(_))
             });
             it.warnings.extend(waived.map(BrokerWarning::LeftOut));
-        }
-        self.judged_again()
-    }
-
-    /// The same for a takeover that was interrupted between the claim and the end of the copy. It does not wait for a
-    /// registered broker that is absent, or whose run has `ended`, just as the leader that claimed would not have.
-    ///
-    /// The brokers have no controller until the copy is done, so a new run can't pass a probe. And if the role went back
-    /// instead, the brokers' next controller would not know of the restart, and leave it the leader of its partitions.
-    #[must_use]
-    pub fn resuming(mut self, ended: &BTreeSet<NodeId>) -> Self {
-        use UnreadyReason::{NotProbed, NotRegistered, Untold};
-
-        for it in self.brokers.iter_mut().filter(|it| it.facts.registered.is_some()) {
-            let has_ended = !it.facts.in_zookeeper || ended.contains(&it.facts.id);
-            it.unready
-                .retain(|why| !(why.is_absence() || has_ended && matches!(why, NotRegistered | NotProbed | Untold(_))));
         }
         self.judged_again()
     }

@@ -59,7 +59,7 @@ pub struct RegistrySettings {
     /// Whether this controller elects leaders. Then a new run of a broker is not registered before the previous one has
     /// lost its partitions ([`has_run_ended`](crate::has_run_ended)), because it may have lost messages.
     pub elects_leaders: bool,
-    /// Whether our quorum has taken the controller role in ZooKeeper, so that no broker reacts to restarts any more.
+    /// Whether our quorum may have taken the controller role in ZooKeeper, so that no broker reacts to restarts any more.
     pub holds_role: bool,
     /// What brokers don't show themselves.
     pub operator: OperatorsSettings,

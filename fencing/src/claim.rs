@@ -146,6 +146,15 @@ pub struct ZkFacts {
     pub marker: Option<Marker>,
 }
 
+impl ZkFacts {
+    /// Whether the quorum that wrote the marker still has the role. It has lost it if `/controller` was deleted, because a
+    /// broker is then elected, which changes the version of `/controller_epoch`.
+    pub fn is_role_as_claimed(&self) -> bool {
+        let claimed = self.marker.as_ref().and_then(|marker| marker.epoch_zk_version);
+        self.controller.is_some() && self.controller_epoch.is_some_and(|now| Some(now.zk_version) == claimed)
+    }
+}
+
 /// What to do with `/controller` in the claim's multi.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ControllerStep {

@@ -7,6 +7,8 @@
 //! ([`ControllerRole::give_back`]). [`RollbackKeeper`] keeps a copy of what was removed on our side, and ensures that
 //! this log never claims again.
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 
 use crate::error::Result;
@@ -121,6 +123,9 @@ pub struct PartitionsSeen {
     pub version_below: u64,
     /// The first ones of both kinds, a sentence each.
     pub named: Vec<String>,
+    /// Brokers that have registered anew since our first claim, and are still in an ISR from before, beside a replica
+    /// that has run all the time. After a power cut they may lack messages, and the next controller could not tell.
+    pub unseen_restarts: BTreeSet<NodeId>,
 }
 
 /// The plan of a rollback, based on one consistent look.
@@ -151,6 +156,12 @@ impl GiveBackPlan {
     /// Whether there is anything to write.
     pub fn writes(&self) -> bool {
         self.raise.is_some() || !self.deleted.is_empty()
+    }
+
+    /// [`PartitionsSeen::unseen_restarts`], unless the brokers have their own controller already.
+    pub fn unseen_restarts(&self) -> Vec<NodeId> {
+        let holds_role = matches!(self.stage, GiveBackStage::RoleHeld | GiveBackStage::Migrating);
+        self.partitions.unseen_restarts.iter().copied().filter(|_| holds_role).collect()
     }
 }
 

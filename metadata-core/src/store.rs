@@ -184,8 +184,9 @@ pub struct Claimed {
 /// The expected result of a claim: a look at the store, before anything is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Survey {
-    /// Whether a controller of our quorum has claimed the store before.
-    pub claimed_before: bool,
+    /// Whether our quorum has the controller role: one of its controllers has claimed the store, and no other
+    /// controller has been active since.
+    pub holds_role: bool,
     /// The store's position: the end of the last complete batch in it (exclusive).
     pub position: Position,
     /// What would follow the claim.

@@ -72,7 +72,8 @@ pub struct RollbackOptions {
     pub drain_max: Duration,
     /// How long live brokers may take to elect a controller. The role is given back even if this runs out.
     pub election_max: Duration,
-    /// The operator accepts that brokers in KRaft mode are left without a controller.
+    /// The operator accepts that brokers in KRaft mode are left without a controller, and vouches for the messages of
+    /// brokers whose restart no controller has seen.
     pub despite_brokers: bool,
 }
 
@@ -168,6 +169,26 @@ async fn check_brokers(ports: &RollbackPorts) -> Result<()> {
     ))
 }
 
+/// Refuses to give the role back while these brokers run ([`GiveBackPlan::unseen_restarts`]). A controller that is elected
+/// takes the brokers as they are, so a restarted one would stay the leader, and its followers would cut off what it lacks.
+///
+/// # Errors
+/// `Unsupported`, unless there is no such broker.
+pub fn check_restarts(unseen: &[NodeId]) -> Result<()> {
+    if unseen.is_empty() {
+        return Ok(());
+    }
+    let unseen = unseen.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+    Err(Error::not_applied(
+        ErrorKind::Unsupported,
+        format!(
+            "no controller has seen the restart of these brokers: {unseen}. They still count as in sync, so if one has \
+             lost power, the other replicas would drop what it has lost. Kill them, roll back once they have left \
+             /brokers/ids, then start them; if their machines ran all the time, add --despite-brokers instead"
+        ),
+    ))
+}
+
 /// Gives the role back. `handle` belongs to the migration that runs over the same log and ZooKeeper. Without one,
 /// dual-write can't be paused, and a ZooKeeper in the middle of a batch is refused. On return the migration is stopped.
 ///
@@ -175,7 +196,7 @@ async fn check_brokers(ports: &RollbackPorts) -> Result<()> {
 /// Those of [`ControllerRole::plan_give_back`] and [`ControllerRole::give_back`]. If the outcome is `NotApplied`,
 /// nothing was given back, and the migration goes on unless it had copied nothing yet. If the outcome is unknown, or
 /// the keeper failed, call this again. `Unavailable`: dual-write was not reached within the limit. `Unsupported`: a
-/// broker runs in KRaft mode, or the migration is finalized.
+/// broker runs in KRaft mode, no controller has seen the restart of one, or the migration is finalized.
 pub async fn roll_back(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
@@ -188,7 +209,10 @@ pub async fn roll_back(
     let before = ports.log.image().zk_migration_state();
     if let Some(handle) = handle.filter(|_| before != ZkMigrationState::Migration) {
         // A rollback that will be refused must not stop anything.
-        plan(ports, &ports.log.image(), None).await?;
+        let planned = plan(ports, &ports.log.image(), None).await?;
+        if !options.despite_brokers {
+            check_restarts(&planned.unseen_restarts())?;
+        }
         stop(handle).await;
         ports.log.end().await?;
     }
@@ -278,6 +302,10 @@ async fn given_back(
                 Some((tried, _)) => Done { plan: tried, wrote: true, since: Instant::now(), held },
                 None => Done { plan: planned, wrote: false, since: Instant::now(), held },
             });
+        }
+        // Only before the first write, because a rollback that may have happened must be finished.
+        if attempt == 0 && !options.despite_brokers {
+            check_restarts(&planned.unseen_restarts())?;
         }
         ports.keeper.begin(&planned).await?;
         let error = match ports.role.give_back(&planned).await {

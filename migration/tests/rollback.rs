@@ -42,6 +42,8 @@ struct Script {
     /// How many plans find ZooKeeper ahead of the log, while this log grows or does not.
     ahead: Mutex<u32>,
     growing: Option<MemLog>,
+    /// Brokers whose restart no partition state reflects.
+    restarted: Vec<NodeId>,
 }
 
 impl Script {
@@ -83,7 +85,10 @@ impl ControllerRole for Script {
             epoch_entry: None,
             unfinished: None,
             position: None,
-            partitions: PartitionsSeen::default(),
+            partitions: PartitionsSeen {
+                unseen_restarts: self.restarted.iter().copied().collect(),
+                ..Default::default()
+            },
             marked_for_deletion: Vec::new(),
         })
     }
@@ -240,6 +245,17 @@ async fn no_broker_in_kraft_mode_is_left_behind() {
             let options = RollbackOptions { despite_brokers: false, ..options };
             assert!(!roll_back(&ports, None, options).await.unwrap().wrote, "{case}");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_that_no_controller_has_seen_keeps_the_role_from_going_back() {
+    for despite_brokers in [false, true] {
+        let script = Arc::new(Script { restarted: vec![NodeId(2)], ..Script::default() });
+        let done = roll_back(&ports(&script), None, RollbackOptions { despite_brokers, ..options() }).await;
+        let refusal = done.err().map(|error| (error.kind(), error.to_string().contains("these brokers: 2.")));
+        assert_eq!(refusal, (!despite_brokers).then_some((ErrorKind::Unsupported, true)));
+        assert_eq!(script.told().is_empty(), !despite_brokers);
     }
 }
 

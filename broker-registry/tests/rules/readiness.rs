@@ -123,37 +123,6 @@ fn no_claim_with_no_broker_there_one_missing_or_one_not_yet_asked() {
     }
 }
 
-/// Broker 2 was registered when the role was claimed. Broker 3 never was.
-#[test]
-fn an_interrupted_takeover_waits_for_no_broker_that_has_failed_since_the_claim() {
-    use ProbeResult::{Failed, Passed, Unreachable};
-    let no_ids = || "it does not know the topics yet".to_owned();
-    type Row = (&'static str, fn(&mut World), Option<ProbeResult>, i32, Option<UnreadyReason>);
-    let rows: [Row; 7] = [
-        ("it is down", |world| world.go(2), None, 2, None),
-        ("it can't be reached", |_| (), Some(Unreachable("no answer".to_owned())), 2, None),
-        ("it was restarted", |world| world.come(2, 9), None, 2, None),
-        ("and knows no topics", |world| world.come(2, 9), Some(Failed(no_ids())), 2, None),
-        ("the same run was not asked yet", |_| (), None, 2, Some(UnreadyReason::NotProbed)),
-        ("the same run fails", |_| (), Some(Failed(no_ids())), 2, Some(UnreadyReason::Untold(no_ids()))),
-        ("this log has never seen it", |_| (), Some(Passed), 3, Some(UnreadyReason::Missing { replicas: 3 })),
-    ];
-    for (what, happen, of_two, with_replicas, expected) in rows {
-        let mut world = World::new();
-        [1, 2].into_iter().for_each(|id| world.come(id, 5));
-        world.settle();
-        world.settings.holds_role = true;
-        happen(&mut world);
-        world.settle();
-        let probes = [(NodeId(1), Passed)].into_iter().chain(of_two.map(|result| (NodeId(2), result))).collect();
-        let ended = [1, 2].map(NodeId).into_iter().filter(|id| has_run_ended(*id, &world.view())).collect();
-        let assessment = assessed(&world, &[(1, 3), (with_replicas, 3)], Service::Served).with_probes(&probes);
-        assert!(matches!(assessment.verdict, Readiness::Waiting(_)), "{what}: a first claim waits");
-        let reasons = assessment.resuming(&ended).brokers.into_iter().flat_map(|it| it.unready);
-        assert_eq!(reasons.collect::<Vec<_>>(), Vec::from_iter(expected), "{what}");
-    }
-}
-
 /// S49: every broker is reported with every reason.
 #[test]
 fn every_reason_of_every_broker_is_named() {

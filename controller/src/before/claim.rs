@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use metadata_core::error::Result as StoreResult;
 use metadata_core::id::Position;
-use metadata_core::leadership::{Expected, KraftLeadership};
+use metadata_core::leadership::{AfterClaim, Expected, KraftLeadership};
 use metadata_core::store::{Capability, Claimed, MetadataStore, RecordSink, StoreWriter, Survey};
 
 use crate::before::fit::EveryList;
@@ -31,7 +31,7 @@ impl CheckedFirst {
     /// over, so that must not wait for this check.
     async fn check_lists(&self, leadership: &KraftLeadership, survey: &Survey) -> StoreResult<()> {
         match &self.lists {
-            Some(lists) if !survey.claimed_before => lists.check(leadership.epoch).await,
+            Some(lists) if !survey.holds_role && survey.next == AfterClaim::Copy => lists.check(leadership.epoch).await,
             _ => Ok(()),
         }
     }

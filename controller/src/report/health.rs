@@ -37,6 +37,31 @@ pub struct HealthReport {
     pub sync_seconds: f64,
 }
 
+/// The facts that show whether the brokers in ZooKeeper mode have a working controller.
+#[derive(Debug, Clone, Copy)]
+struct ServiceFacts {
+    state: State,
+    is_copied: bool,
+    /// Whether the migration has a reason for not going on.
+    is_held_up: bool,
+    /// Whether this controller leads, and can't read `/brokers/ids`.
+    is_blind: bool,
+    holds_role: bool,
+    has_order: bool,
+}
+
+impl ServiceFacts {
+    /// `lacks` are what brokers have not shown yet. During the first requests to them the migration is still at work, so a
+    /// lack is not a fault. But a leader that can't go on, or is blind, elects no leaders for those brokers.
+    fn why_unserved(self, lacks: Vec<String>) -> Option<String> {
+        if !self.is_copied && (self.holds_role || self.is_blind && self.has_order) {
+            return Some(UNCOPIED.to_owned());
+        }
+        let is_stalled = self.is_blind || self.is_held_up;
+        lacks.into_iter().next().filter(|_| self.state == State::DualWrite || is_stalled)
+    }
+}
+
 impl Controller {
     /// A short health report.
     pub fn health(&self) -> HealthReport {
@@ -50,21 +75,19 @@ impl Controller {
         let status = watch.borrow();
         let inactive = self.why_sealed().or_else(|| why_nobody_leads(&quorum));
         let in_doubt = || (status.authority == Authority::InDoubt).then(|| IN_DOUBT.to_owned());
-        // During the first requests to the brokers the migration is still at work, so a lack is not a fault. But a leader
-        // that can't go on, or can't read `/brokers/ids`, elects no leaders for those brokers.
-        let is_blind = status.leadership.is_some() && self.handle.brokers_in_zookeeper().borrow().is_none();
-        let is_stalled = is_blind || status.reason.is_some();
-        let lack = || lacks.into_iter().next().filter(|_| status.state == State::DualWrite || is_stalled);
-        let uncopied = || {
-            let may_hold_role = status.holds_role || is_blind && self.log.standing_order().is_some();
-            (status.log_state == ZkMigrationState::PreMigration && may_hold_role).then(|| UNCOPIED.to_owned())
+        let service = ServiceFacts {
+            state: status.state,
+            is_copied: status.log_state != ZkMigrationState::PreMigration,
+            is_held_up: status.reason.is_some(),
+            is_blind: status.leadership.is_some() && self.handle.brokers_in_zookeeper().borrow().is_none(),
+            holds_role: status.holds_role,
+            has_order: self.log.standing_order().is_some(),
         };
         HealthReport {
             unfit: inactive
                 .or_else(in_doubt)
                 .or_else(|| self.restore_warning(&status))
-                .or_else(uncopied)
-                .or_else(lack)
+                .or_else(|| service.why_unserved(lacks))
                 .or(other_settings),
             driver_state: status.state.to_string(),
             leader: quorum.leader.map(|leader| leader.0),
@@ -73,6 +96,36 @@ impl Controller {
             zookeeper_end_offset: status.zookeeper_at.map(|position| position.end_offset.0),
             lag_records: status.lag_records(),
             sync_seconds: sync.as_secs_f64(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_controller_is_unfit_while_the_brokers_depend_on_it_and_it_does_not_serve_them() {
+        const LACK: &str = "broker 1 has not accepted its partitions";
+        let syncing = ServiceFacts {
+            state: State::SyncKRaftToZk,
+            is_copied: true,
+            is_held_up: false,
+            is_blind: false,
+            holds_role: true,
+            has_order: true,
+        };
+        let waiting = ServiceFacts { state: State::WaitForBrokers, is_copied: false, holds_role: false, ..syncing };
+        for (what, facts, expected) in [
+            ("it has taken nothing", waiting, None),
+            ("it copies", ServiceFacts { state: State::ZkMigration, holds_role: true, ..waiting }, Some(UNCOPIED)),
+            ("an earlier leader may have claimed", ServiceFacts { is_blind: true, ..waiting }, Some(UNCOPIED)),
+            ("it sends the first requests", syncing, None),
+            ("it can't go on", ServiceFacts { is_held_up: true, ..syncing }, Some(LACK)),
+            ("it can't see the brokers", ServiceFacts { is_blind: true, ..syncing }, Some(LACK)),
+            ("it dual-writes", ServiceFacts { state: State::DualWrite, ..syncing }, Some(LACK)),
+        ] {
+            assert_eq!(facts.why_unserved(vec![LACK.to_owned()]).as_deref(), expected, "{what}");
         }
     }
 }

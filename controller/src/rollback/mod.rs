@@ -15,10 +15,13 @@ use broker_service::write::Turns;
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, Outcome};
 use metadata_core::give_back::{ControllerRole as _, GiveBackPlan, GiveBackStage, RollbackKeeper};
+use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
-use migration::rollback::{RollbackOptions, RollbackPorts, brokers_in_kraft_mode, plan_rollback, roll_back};
+use migration::rollback::{
+    RollbackOptions, RollbackPorts, brokers_in_kraft_mode, check_restarts, plan_rollback, roll_back,
+};
 use store_kraft::{KraftLog, QuorumLog, QuorumSeal};
 use store_zk::ZkStore;
 use store_zk::client::ZkConnector;
@@ -42,7 +45,7 @@ pub struct RollbackOrder {
     pub dry_run: bool,
     /// How long live brokers may take to elect a controller.
     pub election_max: Duration,
-    /// Whether to leave behind brokers that run in KRaft mode.
+    /// See [`RollbackOptions::despite_brokers`].
     pub despite_brokers: bool,
 }
 
@@ -379,8 +382,12 @@ pub async fn rollback_on_disk(
         Ok(None)
     };
     let result = match planned {
-        // Only a controller that dual-writes can finish a half-written batch in ZooKeeper.
-        Ok(Some(plan)) if plan.must_drain() => Ok(None),
+        // Only a controller that dual-writes can finish a half-written batch in ZooKeeper. That one elects no leaders but
+        // registers the brokers' present runs, after which no later controller could notice a restart.
+        Ok(Some(plan)) if plan.must_drain() => {
+            let unseen = plan.unseen_restarts.into_iter().filter(|_| !order.despite_brokers).map(NodeId);
+            check_restarts(&unseen.collect::<Vec<_>>()).map(|()| None).map_err(refused)
+        }
         Ok(_) => work(order).run().await.map(Some),
         Err(failure) => Err(failure),
     };

@@ -79,6 +79,9 @@ pub struct RollbackReport {
     pub absent: Vec<i32>,
     /// Brokers that run in KRaft mode: as long as there are any, a rollback is refused.
     pub in_kraft_mode: Vec<i32>,
+    /// Brokers whose restart no controller has seen: as long as they run, a rollback is refused.
+    #[serde(default)]
+    pub unseen_restarts: Vec<i32>,
     /// The broker that is the controller now.
     pub elected: Option<i32>,
     /// The KRaft controller of another log, if that one is active now.
@@ -136,6 +139,7 @@ impl RollbackReport {
     ) -> Self {
         let report = Self {
             dry_run: true,
+            unseen_restarts: plan.unseen_restarts().iter().map(|id| id.0).collect(),
             rolled_back: matches!(plan.stage, GiveBackStage::GivenBack),
             epoch: now.epoch.map(|epoch| epoch.0),
             elected: now.elected_broker().map(|id| id.0),
@@ -216,6 +220,12 @@ impl RollbackReport {
             lines.push(format!(
                 "refused for now: brokers {} run in KRaft mode; restart them in ZooKeeper mode first, with the release and the file that they had before",
                 list(&self.in_kraft_mode)
+            ));
+        }
+        if !self.unseen_restarts.is_empty() {
+            lines.push(format!(
+                "refused for now: no controller has seen the restart of brokers {}; kill them first, and start them after the rollback",
+                list(&self.unseen_restarts)
             ));
         }
         let absent: Vec<i32> = self.absent.iter().copied().filter(|id| !self.in_kraft_mode.contains(id)).collect();

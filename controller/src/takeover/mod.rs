@@ -26,7 +26,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 pub use self::order::GoOrder;
 pub(crate) use self::order::Standing;
-use self::step::{Does, Moment, Spent, Step, step};
+use self::step::{Does, Moment, Spent, Step, has_waited_for_zookeeper, step};
 use crate::failure::Failure;
 use crate::report::refusal::reasons_of;
 use crate::rollback::{GivingBack, RollbackOrder};
@@ -246,6 +246,7 @@ impl Takeover {
             return false;
         }
         match self.giving_back.has_taken().await {
+            Ok(true) if has_waited_for_zookeeper(&status) => known.spent.waiting = Duration::ZERO,
             Ok(true) => return self.give_back(known, why).await,
             Ok(false) => match self.log.set_standing_order(None).await {
                 Ok(()) => drop(self.verdict.send_replace(Some(Verdict::NotTakenOver { why }))),

@@ -15,7 +15,7 @@
 
 use std::time::Duration;
 
-use migration::{State, Status};
+use migration::{Decision, State, Status};
 
 use super::order::GoOrder;
 
@@ -55,6 +55,13 @@ impl Does {
             _ => Self::Waits,
         }
     }
+}
+
+/// Whether a new leader has only waited for its first look at ZooKeeper, or for the order after that look. If the role is
+/// taken, such a leader gets its time anew once ZooKeeper answers, because only it knows which brokers were restarted
+/// while they had no controller.
+pub(crate) fn has_waited_for_zookeeper(status: &Status) -> bool {
+    status.state == State::WaitForControllerQuorum && matches!(status.decision, None | Some(Decision::ResumeCopy))
 }
 
 /// How long a leader has spent on each. A failed attempt does not reset the time, so that retries come to an end.

@@ -666,7 +666,7 @@ async fn a_survey_says_what_a_claim_would_find_and_claims_nothing(harness: &mut 
         refused(survey.map(|survey| survey.position), "a survey for a log that has copied nothing")?;
     }
     let survey = open.store.survey(&newer, &expected).await.map_err(text("survey"))?;
-    ensure!(survey.claimed_before, "the survey does not report that the store is claimed");
+    ensure!(survey.holds_role, "the survey does not report that the store is claimed");
     if open.claimed.leadership.fence != Fence::KraftEpoch {
         ensure!(survey.position == open.image.position(), "the survey says {}", survey.position);
         // The survey must not have fenced the writer. (In a log only the election fences, and moves the end.)

@@ -278,7 +278,7 @@ impl MetadataStore for MemStore {
                 self.may_claim(&state, leadership, expected)?;
             }
             Survey {
-                claimed_before: state.claim.is_some(),
+                holds_role: state.claim.is_some(),
                 position: state.position,
                 next: self.after_claim(&state, expected),
             }

@@ -87,7 +87,7 @@ impl<L: MetadataLog + ?Sized + 'static> MetadataStore for LogStore<L> {
 
     async fn survey(&self, leadership: &KraftLeadership, _expected: &Expected) -> Result<Survey> {
         check_leads(leadership, &self.log.leadership(None).await?)?;
-        Ok(Survey { claimed_before: true, position: self.log.end().await?, next: AfterClaim::Resume })
+        Ok(Survey { holds_role: true, position: self.log.end().await?, next: AfterClaim::Resume })
     }
 
     async fn claim(&self, leadership: &KraftLeadership, _expected: &Expected) -> Result<Claimed> {

@@ -57,9 +57,9 @@ impl PeerFlags {
 pub enum MarkerFinding {
     /// ZooKeeper has not been read yet. Most rows don't need it, so a ZooKeeper that is switched off does no harm.
     NotAsked,
-    /// There is no `/migration`.
+    /// There is no `/migration`, or it is left from a role that our quorum no longer has.
     Absent,
-    /// The marker is ours, with an offset of 0 or none.
+    /// Our quorum has the role, and its marker has an offset of 0 or none.
     Unwritten,
     /// The marker is ours, at a position in our log.
     Written,
@@ -106,6 +106,9 @@ pub enum Decision {
     WaitForControllers,
     /// Wait for the brokers; then claim and copy.
     WaitForBrokers,
+    /// Claim and copy without another look at the brokers: they passed the checks before the first claim, and have had
+    /// no controller since. Whatever has happened to them meanwhile could also have happened during a slow copy.
+    ResumeCopy,
     /// Claim, bring ZooKeeper in step, dual-write.
     DualWrite,
     /// The same, and report that the controllers disagree about the flag: the migration can't finalize until they
@@ -140,6 +143,7 @@ impl Decision {
             Self::Finalized => "FINALIZED",
             Self::WaitForControllers => "WAIT_FOR_CONTROLLERS",
             Self::WaitForBrokers => "WAIT_FOR_BROKERS",
+            Self::ResumeCopy => "RESUME_COPY",
             Self::DualWrite => "DUAL_WRITE",
             Self::DualWriteDisagreed => "DUAL_WRITE_DISAGREED",
             Self::DualWriteToFinalize => "DUAL_WRITE_TO_FINALIZE",
@@ -218,10 +222,10 @@ decisions! {
     Empty | Pre | Migration, _, _, Newer => Deposed, "this controller has lost the leadership but has not noticed yet";
     Empty | Pre, true, _, Written => RefuseOldCopy, "ZooKeeper's marker refers to a copy that this log lacks (G9)";
     Empty, true, _, Absent | Unwritten => BootstrapMigration, "a new log to migrate into";
-    Pre, true, Mixed | Nowhere, Absent | Unwritten => WaitForControllers, "entering needs the flag on every controller (S65)";
+    Pre, true, _, Unwritten => ResumeCopy, "the checks passed before the claim, and the brokers have had no controller since";
+    Pre, true, Mixed | Nowhere, Absent => WaitForControllers, "entering needs the flag on every controller (S65)";
     Pre, true, OutOfReach, Absent => WaitForControllers, "a controller that can't be reached counts as not ready (G27)";
-    Pre, true, OutOfReach, Unwritten => WaitForBrokers, "all agreed before, and the brokers now lack a controller";
-    Pre, true, Everywhere, Absent | Unwritten => WaitForBrokers, "all controllers agree";
+    Pre, true, Everywhere, Absent => WaitForBrokers, "all controllers agree";
     Migration, true, Everywhere, _ => DualWrite, "resume, even if the marker has no position yet (G18, S60)";
     Migration, true, OutOfReach | Mixed | Nowhere, _ => DualWriteDisagreed, "an election must not end dual-write (S66)";
     Migration, false, Everywhere | OutOfReach | Mixed, _ => DualWriteDisagreed, "leaving needs every flag removed (S51, S66)";

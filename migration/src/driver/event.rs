@@ -89,6 +89,8 @@ pub enum EventKind {
     Rehearsed,
     /// The brokers allow the claim, before or after the rehearsal, but this leader lacks the operator's `go`.
     ReadyWithoutGo,
+    /// The decision is to resume the copy, but this leader lacks the operator's `go`.
+    InterruptedWithoutGo,
     /// Claimed; the copy follows.
     ClaimedToCopy,
     /// Claimed; a full sync follows.

@@ -198,7 +198,7 @@ impl MarkerFinding {
     /// Errors that reveal nothing about the marker: ZooKeeper could not be read.
     pub fn of(survey: Result<Survey, Error>) -> Result<(Self, Option<Error>), Error> {
         let refused = match survey {
-            Ok(Survey { claimed_before: false, .. }) => return Ok((Self::Absent, None)),
+            Ok(Survey { holds_role: false, .. }) => return Ok((Self::Absent, None)),
             // A new log begins with offset 0 alone.
             Ok(Survey { position, .. }) if position.last().is_none_or(|last| last <= Offset(0)) => {
                 return Ok((Self::Unwritten, None));

@@ -21,6 +21,10 @@ const FINALIZATION_ANNOUNCED: &str = "no controller has zookeeper.metadata.migra
 /// The reason while only the operator's order is missing.
 const AWAITS_GO: &str = "the checks have passed, and nothing is taken over until you run `zk2kraft go`";
 
+/// The same, once the role is taken.
+const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no controller: it goes on if `zk2kraft go` was \
+    run or is run now, and `zk2kraft rollback` undoes the takeover";
+
 /// Whether the operator allows the first claim of ZooKeeper. Once everything is copied, claims need no permit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TakeoverPermit {
@@ -82,6 +86,11 @@ impl Driver {
         self.leadership.map(|leadership| leadership.epoch)
     }
 
+    /// As [`Self::holds_role`], or a claim was sent whose outcome is not known yet.
+    pub fn may_hold_role(&self) -> bool {
+        self.holds_role || self.state == State::BecomeController
+    }
+
     /// Whether an answer belongs to an order of the present epoch, or news about the leader is not older than what is
     /// known.
     pub fn is_current(&self, answer: &Answer) -> bool {
@@ -108,6 +117,10 @@ impl Driver {
         }
         match kind {
             EventKind::ReadyWithoutGo => self.setback(Some(AWAITS_GO.to_owned().into()), None),
+            EventKind::InterruptedWithoutGo => {
+                self.remember(event);
+                self.setback(Some(INTERRUPTED.to_owned().into()), None);
+            }
             _ => self.remember(event),
         }
         row.effects.iter().map(|effect| Order { epoch: self.epoch(), effect: *effect }).collect()
@@ -128,6 +141,7 @@ impl Driver {
                 EventKind::BrokersToldToFinalize
             }
             EventKind::BrokersReady | EventKind::Rehearsed if !self.may_take_over() => EventKind::ReadyWithoutGo,
+            EventKind::Decided(Decision::ResumeCopy) if !self.may_take_over() => EventKind::InterruptedWithoutGo,
             kind => kind,
         }
     }
@@ -206,9 +220,11 @@ impl Driver {
         } else if self.failed_by.is_none() {
             self.progress();
         }
-        self.holds_role |= facts.marker == MarkerFinding::Unwritten;
-        // The controller that was active in ZooKeeper in the meantime has the role now.
-        self.holds_role &= decision != Decision::ZkGoverned;
+        match facts.marker {
+            MarkerFinding::Unwritten => self.holds_role = true,
+            MarkerFinding::Absent | MarkerFinding::Governed => self.holds_role = false,
+            _ => {}
+        }
     }
 
     fn progress(&mut self) {

@@ -71,6 +71,8 @@ pub const TRANSITIONS: &[Transition] = &[
     any(On::Decided(D::BootstrapMigration), S::WaitForControllerQuorum, &[BootstrapMigration]),
     any(On::Decided(D::WaitForControllers), S::WaitForControllerQuorum, &[Report, RetryLater]),
     any(On::Decided(D::WaitForBrokers), S::WaitForBrokers, &[JudgeBrokers]),
+    any(On::Decided(D::ResumeCopy), S::BecomeController, &[Claim]),
+    any(On::InterruptedWithoutGo, S::WaitForControllerQuorum, &[Report, RetryLater]),
     any(On::Decided(D::DualWrite), S::BecomeController, &[Claim]),
     any(On::Decided(D::DualWriteDisagreed), S::BecomeController, &[Report, Claim]),
     any(On::Decided(D::DualWriteToFinalize), S::BecomeController, &[Claim]),
@@ -91,8 +93,8 @@ pub const TRANSITIONS: &[Transition] = &[
     then_later(S::WaitForBrokers, On::FailedClaim),
     then_later(S::WaitForBrokers, On::Deposed),
     again(S::WaitForBrokers, &[JudgeBrokers]),
-    // The claim. A retry decides again: before the copy it checks the brokers again, because others may have started
-    // meanwhile; after the copy it leads straight to the claim.
+    // The claim. A retry decides again: if the role was not taken, it checks the brokers again, because others may have
+    // started meanwhile; otherwise it leads straight to the claim.
     row(S::BecomeController, On::ClaimedToCopy, S::ZkMigration, &[Copy]),
     row(S::BecomeController, On::ClaimedToSync, S::SyncKRaftToZk, &[Sync]),
     row(S::BecomeController, On::ClaimedToResume, S::KRaftControllerToBrokerComm, &[TellBrokers]),

@@ -248,7 +248,7 @@ fn controllers_that_disagree_are_named_and_asked_again() {
         log,
         own: true,
         peers: Peers { flags: PeerFlags::Mixed, disagreeing: vec!["controller 7 lacks it".into()] },
-        marker: MarkerFinding::Unwritten,
+        marker: MarkerFinding::Absent,
         refusal: None,
     };
     let mut driver = Driver::default();
@@ -353,7 +353,9 @@ fn no_failure_is_dropped_and_none_ends_in_silence() {
 }
 
 /// The possible results of a survey. (It looks at ZooKeeper by itself, so that decision is never its answer.)
-const SURVEYED: [EventKind; 16] = [
+const SURVEYED: [EventKind; 18] = [
+    EventKind::InterruptedWithoutGo,
+    EventKind::Decided(Decision::ResumeCopy),
     EventKind::Decided(Decision::BootstrapKRaft),
     EventKind::Decided(Decision::BootstrapMigration),
     EventKind::Decided(Decision::PlainKRaft),
@@ -521,13 +523,34 @@ fn the_role_outlasts_the_claim_until_another_leads_or_governs() {
 }
 
 #[test]
-fn a_new_leader_inherits_the_role_of_one_that_did_not_finish_the_copy() {
-    for (marker, holds_role) in [(MarkerFinding::Absent, false), (MarkerFinding::Unwritten, true)] {
-        let mut driver = Driver::default();
+fn an_interrupted_copy_goes_on_without_a_look_at_the_brokers_but_not_without_the_operators_go() {
+    use Effect::*;
+    use MarkerFinding::{Absent, Unwritten};
+    let given = |epoch| TakeoverPermit::Given(KRaftLeaderEpoch(epoch));
+    for (what, marker, permit, expected) in [
+        ("the role was not taken", Absent, given(2), &[JudgeBrokers][..]),
+        ("the order stands", Unwritten, given(2), &[Claim]),
+        ("no order is needed", Unwritten, TakeoverPermit::NotNeeded, &[Claim]),
+        ("this leader has not read the order", Unwritten, given(1), &[Report, RetryLater]),
+    ] {
+        let mut driver = Driver { permit, ..Driver::default() };
         step(&mut driver, gained(2));
-        step(&mut driver, facts(LogFinding::Pre, marker));
-        assert_eq!((driver.state, driver.holds_role), (State::WaitForBrokers, holds_role), "{marker:?}");
+        assert_eq!(step(&mut driver, facts(LogFinding::Pre, marker)), expected, "{what}");
+        assert_eq!(driver.holds_role, marker == Unwritten, "{what}");
+        assert_eq!(reason_of(&driver).is_some_and(|it| it.contains("zk2kraft go")), expected.len() == 2, "{what}");
     }
+}
+
+/// Until then a restarted broker must not be registered as if the brokers' own controller had seen the restart.
+#[test]
+fn the_role_may_be_held_from_the_claim_on_until_zookeeper_shows_that_it_is_not() {
+    let mut driver = walk(until_dual_write().into_iter().take(7));
+    let events = [Event::Rehearsed, failed(ErrorKind::Unavailable), Event::RetryDue, nothing_copied()];
+    let after_each = events.map(|event| {
+        step(&mut driver, event);
+        driver.may_hold_role()
+    });
+    assert_eq!(after_each, [true, true, true, false]);
 }
 
 #[test]

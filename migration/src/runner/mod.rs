@@ -38,7 +38,7 @@ use self::registry::{Registering, Registry, registered};
 use self::telling::{Sources, Telling, told};
 use self::watched::{Voters, Watched, next_brokers, next_voters};
 use crate::authority::Authority;
-use crate::driver::{Answer, Decision, Driver, Effect, Event, MarkerFinding, Order, PeerFlags, State, TakeoverPermit};
+use crate::driver::{Answer, Decision, Driver, Effect, Event, Order, PeerFlags, State, TakeoverPermit};
 use crate::dual_write::{Acknowledged, DualWriteProgress, FinalizeRequest, Request};
 use crate::finalization::{Finalization, FinalizationCheck, FinalizeOptions, blockers, not_dual_writing, refusal_by};
 use crate::first_configs::Disclosure;
@@ -362,6 +362,7 @@ impl Migration {
     fn step(&mut self, answer: Answer) -> Vec<Order> {
         let before = self.driver.state;
         let orders = self.driver.step(answer);
+        self.shared.registry.set_holds_role(self.driver.may_hold_role());
         if before != self.driver.state {
             self.since = Instant::now();
             let reason = self.driver.reason.as_ref().map(ToString::to_string);
@@ -417,11 +418,6 @@ impl Migration {
 
     /// Keeps what the driver does not need but the status shows.
     fn note(&mut self, event: &Event) {
-        match event {
-            Event::Claimed(_) => self.shared.registry.set_holds_role(true),
-            Event::Surveyed(facts) => self.shared.registry.set_holds_role(facts.marker == MarkerFinding::Unwritten),
-            _ => {}
-        }
         match event {
             Event::Synced(report) => {
                 self.sync = Some(report.clone());
@@ -521,7 +517,8 @@ impl Migration {
         match word {
             Word::Go(order) => {
                 self.set_order(Some(order));
-                return self.probe_again();
+                let resumes = self.driver.decision == Some(Decision::ResumeCopy);
+                return self.probe_again().or_else(|| self.hurry(resumes));
             }
             Word::ProbeAgain(answer) => {
                 let retry = self.probe_again();

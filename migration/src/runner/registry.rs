@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use broker_registry::{
     Assessment, BrokerSessions, ClusterView, Presence, ProbeResult, RegisterBy, RegistrySettings, Service, assess,
-    has_run_ended,
 };
 use futures::future::BoxFuture;
 use metadata_core::brokers::BrokerPresence;
@@ -157,13 +156,13 @@ impl Registry {
         });
     }
 
-    /// Takes whether our quorum has the controller role in ZooKeeper.
+    /// Takes whether our quorum may have the controller role in ZooKeeper.
     pub(super) fn set_holds_role(&self, holds_role: bool) {
         self.settings
             .send_if_modified(|settings| std::mem::replace(&mut settings.holds_role, holds_role) != holds_role);
     }
 
-    /// The brokers in `image` for which a rule of [`broker_registry`] holds, for example [`has_run_ended`].
+    /// The brokers in `image` for which a rule of [`broker_registry`] holds, for example [`broker_registry::has_run_ended`].
     pub(super) fn brokers_where(
         &self,
         image: &MetadataImage,
@@ -216,9 +215,7 @@ impl Registry {
             return assessment.with_untold(&self.troubles.borrow());
         }
         let (probes, left_out) = self.probes_and_left_out(image);
-        let assessment = assessment.with_probes(&probes).leaving_out(&left_out);
-        let holds_role = self.settings.borrow().holds_role;
-        if holds_role { assessment.resuming(&self.brokers_where(image, has_run_ended)) } else { assessment }
+        assessment.with_probes(&probes).leaving_out(&left_out)
     }
 
     /// The probes of the runs that the log has, and the brokers that are left out, under the present leadership.
@@ -323,6 +320,7 @@ fn concerns_brokers(decision: Decision, served: bool) -> bool {
         Decision::Finalized | Decision::PlainKRaft => served,
         Decision::WaitForControllers
         | Decision::WaitForBrokers
+        | Decision::ResumeCopy
         | Decision::DualWrite
         | Decision::DualWriteDisagreed
         | Decision::DualWriteToFinalize => true,

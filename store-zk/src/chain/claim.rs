@@ -128,7 +128,7 @@ pub(crate) async fn survey(session: &Arc<dyn ZkSession>, claimant: &Claimant, ex
     session.sync(path::CONTROLLER_EPOCH).await.map_err(|error| zk_error("sync before the look", error))?;
     let facts = observe(session).await?;
     let (plan, _) = claimant.decide(&facts, expected)?;
-    Ok(Survey { claimed_before: facts.marker.is_some(), position: plan.position, next: plan.next })
+    Ok(Survey { holds_role: facts.judged().is_role_as_claimed(), position: plan.position, next: plan.next })
 }
 
 /// The three znodes that decide about a claim, read in one request.

@@ -108,7 +108,7 @@ impl BulkReader {
     }
 
     /// The same with each node's whole stat.
-    fn nodes_with_stats(&self, paths: Vec<String>) -> ManyFuture<NodeData> {
+    pub(crate) fn nodes_with_stats(&self, paths: Vec<String>) -> ManyFuture<NodeData> {
         self.read(paths, ZkRead::Data, data)
     }
 

@@ -216,6 +216,21 @@ async fn partitions_whose_znode_version_is_not_their_epoch_are_counted_and_named
     assert_given_back(&zookeeper, "41");
 }
 
+/// The claim table lets a log that has copied nothing claim again even then, but the brokers must be checked first.
+#[tokio::test]
+async fn the_role_is_not_held_once_a_broker_was_elected_in_between() {
+    let (zookeeper, store) = cluster().await;
+    let holds_role = async || store.survey(&leader(2), &Expected::Nothing).await.expect("a survey").holds_role;
+    assert!(!holds_role().await, "before the claim");
+    store.claim(&leader(1), &Expected::Nothing).await.expect("a claim");
+    assert!(holds_role().await);
+    let deletions = ["/controller/zk2kraft", CONTROLLER].map(|path| ZkOp::delete(path, None));
+    zookeeper.foreign(deletions.into()).expect("deleteall");
+    assert!(!holds_role().await, "a broker may be elected at any moment");
+    let _broker = elect(&zookeeper, "9").await;
+    assert!(!holds_role().await);
+}
+
 #[tokio::test]
 async fn after_a_rollback_another_log_begins_anew() {
     let (zookeeper, first) = cluster().await;

@@ -18,10 +18,10 @@ const EXAMPLES: &[(LogFinding, bool, PeerFlags, MarkerFinding, Decision)] = &[
     (Migration, false, Nowhere, Newer, Decision::Deposed),
     (Pre, true, Everywhere, Written, Decision::RefuseOldCopy),
     (Empty, true, Mixed, Unwritten, Decision::BootstrapMigration),
+    (Pre, true, Mixed, Unwritten, Decision::ResumeCopy),
     (Pre, true, Mixed, Absent, Decision::WaitForControllers),
     (Pre, true, OutOfReach, Absent, Decision::WaitForControllers),
-    (Pre, true, OutOfReach, Unwritten, Decision::WaitForBrokers),
-    (Pre, true, Everywhere, Unwritten, Decision::WaitForBrokers),
+    (Pre, true, Everywhere, Absent, Decision::WaitForBrokers),
     (Migration, true, Everywhere, Unwritten, Decision::DualWrite),
     (Migration, true, Mixed, Written, Decision::DualWriteDisagreed),
     (Migration, false, Everywhere, Absent, Decision::DualWriteDisagreed),
@@ -79,9 +79,9 @@ fn entering_needs_every_flag_and_leaving_needs_every_flag_gone() {
     for (log, own, peers, marker, decision) in all() {
         let shown = format!("{log:?} {own} {peers:?} {marker:?}");
         if decision == Decision::WaitForBrokers {
-            let entered = peers == OutOfReach && marker == Unwritten;
-            assert!(own && (peers == Everywhere || entered), "{shown}");
+            assert!(own && peers == Everywhere, "{shown}");
         }
+        assert_eq!(decision == Decision::ResumeCopy, (log, own, marker) == (Pre, true, Unwritten), "{shown}");
         if decision == Decision::DualWriteToFinalize {
             assert!(!own && peers == Nowhere, "{shown}");
         }
@@ -122,5 +122,5 @@ fn the_docs_show_every_row() {
     let table = decisions_as_markdown();
     assert_eq!(table.lines().count(), DECISIONS.len() + 2);
     assert!(table.contains("| Post | any | any | any | FINALIZED |"), "{table}");
-    assert!(table.contains("| Pre | on | Mixed, Nowhere | Absent, Unwritten | WAIT_FOR_CONTROLLERS |"), "{table}");
+    assert!(table.contains("| Pre | on | Mixed, Nowhere | Absent | WAIT_FOR_CONTROLLERS |"), "{table}");
 }

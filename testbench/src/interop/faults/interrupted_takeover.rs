@@ -1,7 +1,7 @@
-//! The controller dies between the claim and the copy, and then a leader loses power.
+//! A takeover stops between the claim and the copy, and then a leader loses power.
 //!
-//! The brokers have no controller meanwhile, so the restarted one can't pass the checks that come before a claim. If the next
-//! leader waited for that and then gave the role back, the brokers' new controller would know nothing of the restart.
+//! The brokers have no controller meanwhile, so one that starts can't pass the checks that come before a claim. If the
+//! controllers waited for that and then gave the role back, the brokers' new controller would know nothing of the restart.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,11 +13,32 @@ use crate::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, eventu
 /// The broker that loses power.
 const LEADER: usize = 1;
 
+/// The broker that no controller of ours has seen before the claim.
+const NEWCOMER: usize = 2;
+
 /// The delay of ZooKeeper's answers, so that the copy lasts long enough to be seen.
 const SLOW_ANSWER: Duration = Duration::from_millis(200);
 
+/// What happens to the controller that has claimed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Interruption {
+    /// It dies, and its successor can't reach ZooKeeper for longer than a takeover may wait.
+    Death,
+    /// It never gets the answer to its claim.
+    LostAnswer,
+}
+
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+    interrupt(run, Interruption::Death).await
+}
+
+pub(super) async fn run_with_lost_answer(run: &Run) -> Result<(), Failure> {
+    interrupt(run, Interruption::LostAnswer).await
+}
+
+async fn interrupt(run: &Run, interruption: Interruption) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(3).controllers(3)).await?;
+    cluster.brokers[NEWCOMER].stop().await?;
     cluster.fill_topic("orders", &[&[1, 0]], 500).await?;
     let synced_end = cluster.brokers[LEADER].synced_end("orders-0")?;
     cluster.client.write(0, "orders", 0, 500).await?;
@@ -26,33 +47,44 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.step("go, and the controller loses ZooKeeper at the moment of its claim");
     cluster.controllers.link.proxy.isolate_after_deletion("/controller");
     let go = cluster.operator.spawn(&["go"])?;
-    until("the role is claimed", async || cluster.zookeeper.controller().await == Some(FIRST_CONTROLLER)).await?;
+    let is_claimed = async || cluster.zookeeper.controller().await.is_some_and(|id| id >= FIRST_CONTROLLER);
+    until("the role is claimed", is_claimed).await?;
     cluster.controllers.link.cut();
     let is_unfit = eventually(REACTION_MAX, async || matches!(cluster.health().await, Some((503, _)))).await;
     let health = cluster.health().await.unwrap_or_default().1;
     run.check("/health is 503 while the brokers have no controller", is_unfit, health);
 
-    run.step(format_args!("the controller dies; broker {LEADER} loses power and 500 messages, and starts again"));
-    cluster.controllers.kill();
-    go.finish().await?;
+    if interruption == Interruption::Death {
+        run.step("the controller dies");
+        let first = cluster.leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+        cluster.controllers.signal(first, "KILL")?;
+        until("another one leads", async || cluster.leading_controller().await.is_some_and(|id| id != first)).await?;
+    }
+    run.step(format_args!("broker {LEADER} loses power and 500 messages, and starts again; broker {NEWCOMER} joins"));
     cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;
     synced_end.truncate()?;
     cluster.brokers[LEADER].start().await?;
+    cluster.brokers[NEWCOMER].start().await?;
+    if interruption == Interruption::Death {
+        run.step("a second go waits until the controller gives up");
+        cluster.operator.run(&["go"]).await?;
+    }
     cluster.controllers.link.heal();
     cluster.controllers.link.proxy.set_delay(SLOW_ANSWER);
-    cluster.start_controllers().await?;
     let is_given_back = async || cluster.zookeeper.controller().await.is_some_and(|id| id < FIRST_CONTROLLER);
     let mut during_copy = BTreeSet::new();
     until("the brokers have a controller", async || {
         let health = cluster.health().await.filter(|(_, body)| body.contains("ZK_MIGRATION"));
-        during_copy.extend(health.map(|(status, _)| status));
+        // The log is in state MIGRATION a moment before the driver leaves its state, and has a lag from then on.
+        during_copy.extend(health.filter(|(_, body)| body.contains(r#""lag_records":null"#)).map(|(status, _)| status));
         cluster.dual_writes().await || is_given_back().await
     })
     .await?;
     cluster.controllers.link.proxy.set_delay(Duration::ZERO);
-    run.check("/health is 503 during the copy", during_copy.contains(&503), format_args!("{during_copy:?}"));
+    go.finish().await?;
+    run.check("/health is 503 throughout the copy", during_copy == [503].into(), format_args!("{during_copy:?}"));
     let is_ours = cluster.dual_writes().await;
-    run.check("the next leader finishes the copy", is_ours, if is_ours { "it does" } else { "it gave the role back" });
+    run.check("the copy is finished", is_ours, if is_ours { "it is" } else { "the role was given back" });
     cluster.check_works().await?;
     cluster.check_health().await;
     Ok(())

@@ -66,6 +66,12 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "unseen-restart", labels: &["C2"], run: |run| Box::pin(unseen_restart::run(run)) },
     Scenario { name: "departed-isr", labels: &["C2"], run: |run| Box::pin(departed_isr::run(run)) },
     Scenario { name: "interrupted-takeover", labels: &["C2"], run: |run| Box::pin(interrupted_takeover::run(run)) },
+    Scenario {
+        name: "unanswered-claim",
+        labels: &["C2"],
+        run: |run| Box::pin(interrupted_takeover::run_with_lost_answer(run)),
+    },
+    Scenario { name: "blind-rollback", labels: &["C2"], run: |run| Box::pin(unseen_restart::run_with_rollback(run)) },
     Scenario { name: "without-go", labels: &["C3"], run: |run| Box::pin(without_go::run(run)) },
     Scenario { name: "deleted-controller", labels: &["C4"], run: |run| Box::pin(deleted_controller::run(run)) },
     Scenario { name: "two-leaders", labels: &["C4"], run: |run| Box::pin(two_leaders::run(run)) },
@@ -156,7 +162,14 @@ mod tests {
     #[test]
     fn scenarios_are_chosen_by_name_or_label_and_unknown_names_are_refused() {
         let chosen = |names, quick| options(names).scenarios(quick).map(|it| it.name).collect::<Vec<_>>();
-        let of_c1_and_c2 = ["failed-disk", "unseen-restart", "departed-isr", "interrupted-takeover"];
+        let of_c1_and_c2 = [
+            "failed-disk",
+            "unseen-restart",
+            "departed-isr",
+            "interrupted-takeover",
+            "unanswered-claim",
+            "blind-rollback",
+        ];
         assert_eq!(chosen(&["c2", "failed-disk", "C1"], true), of_c1_and_c2);
         assert_eq!(chosen(&[], true), QUICK);
         assert_eq!(chosen(&[], false).len(), SCENARIOS.len());

@@ -31,7 +31,44 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     Ok(())
 }
 
+/// The operator answers the death of the controllers with `rollback`. The brokers' controller can't notice the restart.
+pub(super) async fn run_with_rollback(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+    cluster.fill_topic("first", &[&[1, 0]], 500).await?;
+    cluster.take_over().await?;
+    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    let zookeeper = cluster.zookeeper.server.address();
+    let rollback = ["rollback", "--zookeeper", &zookeeper];
+    let first = cluster.operator.run(&rollback).await?;
+    let is_named = first.was_refused() && first.text.contains(&format!("restart of these brokers: {LEADER}."));
+    if run.check("`rollback` is refused, and names the broker", is_named, &first) {
+        run.step(format_args!("as it advises, broker {LEADER} is killed, and started after the rollback"));
+        cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;
+        cluster.operator.require(&rollback).await?;
+        cluster.brokers[LEADER].start().await?;
+    }
+    cluster.check_works().await
+}
+
 async fn lose_power(run: &Run, cluster: &mut Cluster<'_>, topic: &str, blindness: Blindness) -> Result<(), Failure> {
+    restart_unseen(run, cluster, topic, blindness).await?;
+    match blindness {
+        Blindness::Dead => cluster.start_controllers().await?,
+        Blindness::CutOffFromZooKeeper => cluster.controllers.link.heal(),
+    }
+    until("the controllers write to ZooKeeper again", async || cluster.dual_writes().await).await?;
+    cluster.check_works().await?;
+    let after = cluster.client.partition(0, topic, 0).await.map_err(Failure::failed)?;
+    run.check("the follower has become the leader", after.leader == Some(0), after);
+    Ok(())
+}
+
+async fn restart_unseen(
+    run: &Run,
+    cluster: &mut Cluster<'_>,
+    topic: &str,
+    blindness: Blindness,
+) -> Result<(), Failure> {
     let before = cluster.client.partition(0, topic, 0).await.map_err(Failure::failed)?;
     if before.leader != Some(cluster.brokers[LEADER].id) || before.isr.len() < 2 {
         return Err(Failure::failed(format!("broker {LEADER} should lead, with a follower")).why(before.to_string()));
@@ -54,15 +91,5 @@ async fn lose_power(run: &Run, cluster: &mut Cluster<'_>, topic: &str, blindness
     synced_end.truncate()?;
     cluster.brokers[LEADER].launch()?;
     let znode = cluster.brokers[LEADER].znode();
-    until("the broker is back in ZooKeeper", async || cluster.zookeeper.has(&znode).await).await?;
-
-    match blindness {
-        Blindness::Dead => cluster.start_controllers().await?,
-        Blindness::CutOffFromZooKeeper => cluster.controllers.link.heal(),
-    }
-    until("the controllers write to ZooKeeper again", async || cluster.dual_writes().await).await?;
-    cluster.check_works().await?;
-    let after = cluster.client.partition(0, topic, 0).await.map_err(Failure::failed)?;
-    run.check("the follower has become the leader", after.leader == Some(0), after);
-    Ok(())
+    until("the broker is back in ZooKeeper", async || cluster.zookeeper.has(&znode).await).await
 }
