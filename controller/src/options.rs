@@ -28,6 +28,8 @@ pub struct ControllerOptions {
     pub metadata_version: MetadataVersion,
     /// Whether the operator accepts that no controller serves the brokers.
     pub unserved_brokers: bool,
+    /// See [`migration::MigrationOptions::registers_brokers`].
+    pub registers_brokers: bool,
     /// Whether the operator lets the controller go on from state ZK_GOVERNED.
     pub overrule_zk_governed: bool,
     /// Whether the operator accepts that one side of a partition that has had two leaders loses its messages.
@@ -57,6 +59,7 @@ impl ControllerOptions {
             settings,
             metadata_version: MetadataVersion::LATEST_PRODUCTION,
             unserved_brokers: false,
+            registers_brokers: true,
             overrule_zk_governed: false,
             accepts_loss: false,
             inter_broker_protocol: None,

@@ -123,8 +123,8 @@ pub struct PartitionsSeen {
     pub version_below: u64,
     /// The first ones of both kinds, a sentence each.
     pub named: Vec<String>,
-    /// Brokers that have registered anew since our first claim, and are still in an ISR from before, beside a replica
-    /// that has run all the time. After a power cut they may lack messages, and the next controller could not tell.
+    /// Brokers that have registered anew since our first claim, and are still in an ISR from before, beside other
+    /// replicas. After a power cut they may lack messages, and the next controller could not tell.
     pub unseen_restarts: BTreeSet<NodeId>,
 }
 

@@ -75,12 +75,20 @@ pub struct RollbackOptions {
     /// The operator accepts that brokers in KRaft mode are left without a controller, and vouches for the messages of
     /// brokers whose restart no controller has seen.
     pub despite_brokers: bool,
+    /// Whether this call goes on with an interrupted rollback. Brokers in KRaft mode were judged when it began, and none can
+    /// have registered since. Restarts are looked for again.
+    pub has_begun: bool,
 }
 
 impl Default for RollbackOptions {
     /// A minute for the pause, half a minute for the election, and no broker left behind.
     fn default() -> Self {
-        Self { drain_max: Duration::from_secs(60), election_max: Duration::from_secs(30), despite_brokers: false }
+        Self {
+            drain_max: Duration::from_secs(60),
+            election_max: Duration::from_secs(30),
+            despite_brokers: false,
+            has_begun: false,
+        }
     }
 }
 
@@ -149,44 +157,36 @@ pub fn brokers_in_kraft_mode(image: &MetadataImage, present: &[NodeId]) -> Vec<N
     brokers.map(|(id, _)| id).filter(|id| !present.contains(id)).collect()
 }
 
-async fn check_brokers(ports: &RollbackPorts) -> Result<()> {
-    let image = ports.log.image();
-    if brokers_in_kraft_mode(&image, &[]).is_empty() {
-        return Ok(());
-    }
-    let left = brokers_in_kraft_mode(&image, &ports.role.governance().await?.brokers);
+/// Refuses a plan that would harm brokers, with every reason, because one flag overrides all of them.
+async fn check_brokers(ports: &RollbackPorts, plan: &GiveBackPlan, options: RollbackOptions) -> Result<()> {
     // A rollback that is already finished is only reported again.
-    if left.is_empty() || !plan(ports, &image, None).await?.writes() {
+    if options.despite_brokers || !plan.writes() {
         return Ok(());
     }
-    let left = left.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
-    Err(Error::not_applied(
-        ErrorKind::Unsupported,
+    let listed = |ids: Vec<NodeId>| {
+        Some(ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")).filter(|list| !list.is_empty())
+    };
+    let image = ports.log.image();
+    let mut left = if options.has_begun { Vec::new() } else { brokers_in_kraft_mode(&image, &[]) };
+    if !left.is_empty() {
+        left = brokers_in_kraft_mode(&image, &ports.role.governance().await?.brokers);
+    }
+    let in_kraft_mode = listed(left).map(|left| {
         format!(
             "the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode, and \
              wait until they run; if their processes have certainly ended, add --despite-brokers"
-        ),
-    ))
-}
-
-/// Refuses to give the role back while these brokers run ([`GiveBackPlan::unseen_restarts`]). A controller that is elected
-/// takes the brokers as they are, so a restarted one would stay the leader, and its followers would cut off what it lacks.
-///
-/// # Errors
-/// `Unsupported`, unless there is no such broker.
-pub fn check_restarts(unseen: &[NodeId]) -> Result<()> {
-    if unseen.is_empty() {
-        return Ok(());
-    }
-    let unseen = unseen.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
-    Err(Error::not_applied(
-        ErrorKind::Unsupported,
+        )
+    });
+    // A controller that is elected takes the brokers as they are, so a restarted one would stay the leader.
+    let restarted = listed(plan.unseen_restarts()).map(|unseen| {
         format!(
             "no controller has seen the restart of these brokers: {unseen}. They still count as in sync, so if one has \
-             lost power, the other replicas would drop what it has lost. Kill them, roll back once they have left \
-             /brokers/ids, then start them; if their machines ran all the time, add --despite-brokers instead"
-        ),
-    ))
+             lost power, the other replicas would drop what it has lost. Kill each one whose machine was down, and start \
+             it only after the rollback; if only others are named then, add --despite-brokers"
+        )
+    });
+    let reasons: Vec<_> = restarted.into_iter().chain(in_kraft_mode).collect();
+    if reasons.is_empty() { Ok(()) } else { Err(Error::not_applied(ErrorKind::Unsupported, reasons.join("\n"))) }
 }
 
 /// Gives the role back. `handle` belongs to the migration that runs over the same log and ZooKeeper. Without one,
@@ -203,16 +203,10 @@ pub async fn roll_back(
     options: RollbackOptions,
 ) -> Result<RolledBack> {
     ports.log.end().await?;
-    if !options.despite_brokers {
-        check_brokers(ports).await?;
-    }
     let before = ports.log.image().zk_migration_state();
     if let Some(handle) = handle.filter(|_| before != ZkMigrationState::Migration) {
         // A rollback that will be refused must not stop anything.
-        let planned = plan(ports, &ports.log.image(), None).await?;
-        if !options.despite_brokers {
-            check_restarts(&planned.unseen_restarts())?;
-        }
+        check_brokers(ports, &plan(ports, &ports.log.image(), None).await?, options).await?;
         stop(handle).await;
         ports.log.end().await?;
     }
@@ -303,10 +297,6 @@ async fn given_back(
                 None => Done { plan: planned, wrote: false, since: Instant::now(), held },
             });
         }
-        // Only before the first write, because a rollback that may have happened must be finished.
-        if attempt == 0 && !options.despite_brokers {
-            check_restarts(&planned.unseen_restarts())?;
-        }
         ports.keeper.begin(&planned).await?;
         let error = match ports.role.give_back(&planned).await {
             Ok(()) => return Ok(Done { plan: planned, wrote: true, since: Instant::now(), held }),
@@ -347,14 +337,16 @@ async fn drained_plan(
     let found = plan(ports, image, None).await?;
     let must_drain = image.zk_migration_state() == ZkMigrationState::Migration
         && matches!(found.stage, GiveBackStage::Migrating | GiveBackStage::ControllerLeft);
-    match handle.filter(|_| must_drain) {
-        None => Ok((None, found)),
+    let (held, planned) = match handle.filter(|_| must_drain) {
+        None => (None, found),
         Some(handle) => {
             let held = hold(ports, handle, options.drain_max).await?;
             let planned = plan(ports, &held.image, Some(held.image.position())).await?;
-            Ok((Some(held), planned))
+            (Some(held), planned)
         }
-    }
+    };
+    check_brokers(ports, &planned, options).await?;
+    Ok((held, planned))
 }
 
 /// Pauses dual-write, retrying within the limit until it is reached.

@@ -510,6 +510,18 @@ async fn a_broker_in_zookeeper_is_in_the_log_while_it_is_there_and_fenced_when_i
     end(handle, task).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_controller_that_only_runs_for_a_rollback_registers_no_broker() {
+    let mut cluster = Cluster::new();
+    cluster.options.registers_brokers = false;
+    cluster.watch_reports(broker(4));
+    let (handle, task) = cluster.start(Service::NoneByOperatorsWord);
+    cluster.log.elect(CONTROLLER);
+    cluster.in_step(&handle).await;
+    assert_eq!(cluster.log.image().cluster().broker(NodeId(4)), None);
+    end(handle, task).await;
+}
+
 /// The registration request of broker `id` in ZooKeeper mode.
 fn asks(id: i32) -> RegistrationRequest {
     RegistrationRequest {

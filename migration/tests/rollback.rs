@@ -240,7 +240,10 @@ async fn no_broker_in_kraft_mode_is_left_behind() {
         let done = roll_back(&ports, None, options).await;
         assert_eq!(done.as_ref().err().map(Error::kind), refused.then_some(ErrorKind::Unsupported), "{case}");
         assert_eq!(script.told().is_empty(), refused, "{case}");
-        if !refused {
+        if refused {
+            let interrupted = RollbackOptions { has_begun: true, ..options };
+            assert!(roll_back(&ports, None, interrupted).await.unwrap().wrote, "it was judged before: {case}");
+        } else {
             // A second run only reports what was done.
             let options = RollbackOptions { despite_brokers: false, ..options };
             assert!(!roll_back(&ports, None, options).await.unwrap().wrote, "{case}");
@@ -250,9 +253,9 @@ async fn no_broker_in_kraft_mode_is_left_behind() {
 
 #[tokio::test(start_paused = true)]
 async fn a_restart_that_no_controller_has_seen_keeps_the_role_from_going_back() {
-    for despite_brokers in [false, true] {
+    for (despite_brokers, has_begun) in [(false, false), (false, true), (true, false)] {
         let script = Arc::new(Script { restarted: vec![NodeId(2)], ..Script::default() });
-        let done = roll_back(&ports(&script), None, RollbackOptions { despite_brokers, ..options() }).await;
+        let done = roll_back(&ports(&script), None, RollbackOptions { despite_brokers, has_begun, ..options() }).await;
         let refusal = done.err().map(|error| (error.kind(), error.to_string().contains("these brokers: 2.")));
         assert_eq!(refusal, (!despite_brokers).then_some((ErrorKind::Unsupported, true)));
         assert_eq!(script.told().is_empty(), !despite_brokers);

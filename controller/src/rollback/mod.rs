@@ -15,13 +15,10 @@ use broker_service::write::Turns;
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, Outcome};
 use metadata_core::give_back::{ControllerRole as _, GiveBackPlan, GiveBackStage, RollbackKeeper};
-use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
-use migration::rollback::{
-    RollbackOptions, RollbackPorts, brokers_in_kraft_mode, check_restarts, plan_rollback, roll_back,
-};
+use migration::rollback::{RollbackOptions, RollbackPorts, brokers_in_kraft_mode, plan_rollback, roll_back};
 use store_kraft::{KraftLog, QuorumLog, QuorumSeal};
 use store_zk::ZkStore;
 use store_zk::client::ZkConnector;
@@ -56,6 +53,8 @@ struct Work {
     handle: Option<MigrationHandle>,
     place: Where,
     order: RollbackOrder,
+    /// See [`RollbackOptions::has_begun`].
+    has_begun: bool,
 }
 
 impl Work {
@@ -80,7 +79,7 @@ impl Work {
             Some(interceptor) => interceptor.rollback(ports),
             None => ports,
         };
-        Self { ports, store, handle, place, order }
+        Self { ports, store, handle, place, order, has_begun: false }
     }
 
     async fn run(self) -> Result<RollbackReport, Failure> {
@@ -95,7 +94,8 @@ impl Work {
             return Ok(report.with_brokers_in_kraft_mode(&in_kraft_mode));
         }
         let RollbackOrder { election_max, despite_brokers, .. } = self.order;
-        let options = RollbackOptions { election_max, despite_brokers, ..RollbackOptions::default() };
+        let options =
+            RollbackOptions { election_max, despite_brokers, has_begun: self.has_begun, ..RollbackOptions::default() };
         let done = roll_back(&self.ports, self.handle.as_ref(), options).await.map_err(refused)?;
         Ok(RollbackReport::done(self.place, state, &done, &brokers))
     }
@@ -180,6 +180,7 @@ impl GivingBack {
         let handle = acts.then(|| self.handle.clone());
         let place = self.connector.describe();
         let work = Work::new(log, store, handle, &self.data_dir, place, order, self.interceptor.as_ref());
+        let work = Work { has_begun: self.has_begun(), ..work };
         let (over, status, log) = (self.over.clone(), self.handle.watch(), Arc::clone(&self.log));
         let this = self.clone();
         self.turns.closed.fetch_or(!order.dry_run, Ordering::SeqCst);
@@ -382,12 +383,8 @@ pub async fn rollback_on_disk(
         Ok(None)
     };
     let result = match planned {
-        // Only a controller that dual-writes can finish a half-written batch in ZooKeeper. That one elects no leaders but
-        // registers the brokers' present runs, after which no later controller could notice a restart.
-        Ok(Some(plan)) if plan.must_drain() => {
-            let unseen = plan.unseen_restarts.into_iter().filter(|_| !order.despite_brokers).map(NodeId);
-            check_restarts(&unseen.collect::<Vec<_>>()).map(|()| None).map_err(refused)
-        }
+        // Only a controller that dual-writes can finish a half-written batch in ZooKeeper.
+        Ok(Some(plan)) if plan.must_drain() => Ok(None),
         Ok(_) => work(order).run().await.map(Some),
         Err(failure) => Err(failure),
     };
@@ -427,8 +424,14 @@ async fn look_again(
         role: Arc::<ZkStore>::clone(&store),
         keeper: Arc::new(SealKeeper::new(&data_dir.path)),
     };
-    let work =
-        |order| Work { ports: ports.clone(), store: Arc::clone(&store), handle: None, place: place.clone(), order };
+    let work = |order| Work {
+        ports: ports.clone(),
+        store: Arc::clone(&store),
+        handle: None,
+        place: place.clone(),
+        order,
+        has_begun: false,
+    };
     if work(RollbackOrder { dry_run: true, ..order }).run().await?.must_drain() {
         // ZooKeeper holds the migration again, perhaps from a backup. Rolling that back takes a controller.
         return Err(not_opened_alone(not_opened, &data_dir));
@@ -460,7 +463,7 @@ pub async fn rollback_for_others(
     order: RollbackOrder,
 ) -> Result<RollbackReport, Failure> {
     let place = Where { cluster_id: cluster_id.to_owned(), data_dir: None, zookeeper };
-    Work { ports, store, handle: None, place, order }.run().await
+    Work { ports, store, handle: None, place, order, has_begun: false }.run().await
 }
 
 async fn with_a_controller(
@@ -469,7 +472,7 @@ async fn with_a_controller(
     order: RollbackOrder,
 ) -> Result<RollbackReport, Failure> {
     // No broker is served meanwhile. Afterwards a broker is the controller again.
-    let options = ControllerOptions { unserved_brokers: true, ..options };
+    let options = ControllerOptions { unserved_brokers: true, registers_brokers: false, ..options };
     let controller = Controller::open(options, data_dir).await?;
     let result = controller.rollback(order).await;
     let stopped = controller.stop().await;

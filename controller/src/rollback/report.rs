@@ -224,7 +224,7 @@ impl RollbackReport {
         }
         if !self.unseen_restarts.is_empty() {
             lines.push(format!(
-                "refused for now: no controller has seen the restart of brokers {}; kill them first, and start them after the rollback",
+                "refused for now: no controller has seen the restart of brokers {}; kill each one whose machine was down, and start it only after the rollback",
                 list(&self.unseen_restarts)
             ));
         }

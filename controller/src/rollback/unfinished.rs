@@ -1,5 +1,5 @@
-//! Finishes a rollback that was begun and interrupted. No broker is served meanwhile, so it must not wait for an
-//! operator.
+//! Finishes a rollback that was begun and interrupted. No broker is served meanwhile, so it waits for an operator only if
+//! the role is still ours and a broker was restarted, which could cost messages.
 //!
 //! | this controller | does |
 //! | --- | --- |
@@ -17,8 +17,8 @@ use super::{GivingBack, RollbackOrder, end_after_rollback};
 /// The pause before each attempt. It is longer than an election takes, so that a leader gets to tell all members.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
-/// The brokers were checked when the rollback began, and no client waits for the election.
-const ORDER: RollbackOrder = RollbackOrder { dry_run: false, election_max: Duration::ZERO, despite_brokers: true };
+/// No client waits for the election.
+const ORDER: RollbackOrder = RollbackOrder { dry_run: false, election_max: Duration::ZERO, despite_brokers: false };
 
 impl GivingBack {
     /// Runs until this controller's work has ended.
@@ -39,7 +39,7 @@ impl GivingBack {
             match now.leader {
                 Some(leader) if leader == self.data_dir.node_id => {
                     if let Err(failure) = self.run_again_and_again(ORDER).await {
-                        tracing::warn!(%failure, "the rollback is not finished yet; no broker is served until it is");
+                        tracing::warn!(%failure, reasons = ?failure.reasons(), "the rollback is not finished yet; no broker is served until it is");
                     }
                 }
                 Some(_) => {}

@@ -260,7 +260,7 @@ impl Takeover {
     /// Returns whether the brokers have their own controller again. The verdict reports either outcome.
     async fn give_back(&self, known: &mut Known, lacks: Vec<String>) -> bool {
         if !lacks.is_empty() {
-            tracing::warn!(?lacks, "brokers don't work with this controller, so the role is given back to them");
+            tracing::warn!(?lacks, "brokers don't work with this controller, so the role is to go back to them");
         }
         let order = RollbackOrder { dry_run: false, election_max: ELECTED_WITHIN, despite_brokers: false };
         match self.giving_back.run_again_and_again(order).await {
@@ -280,6 +280,7 @@ impl Takeover {
     }
 
     fn is_not_given_back(&self, known: &mut Known, lacks: Vec<String>, failure: &Failure) {
+        tracing::warn!(%failure, reasons = ?failure.reasons(), "the role can't be given back now; this is retried");
         let why = std::iter::once(failure.what().to_owned()).chain(failure.reasons().iter().cloned());
         self.verdict.send_replace(Some(Verdict::NotGivenBack { lacks, why: why.collect() }));
         known.not_given_back = Some(Instant::now());

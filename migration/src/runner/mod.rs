@@ -289,7 +289,7 @@ impl Migration {
                 telling.stop();
             }
             let running = self.registering.take();
-            if self.authority() != Authority::InDoubt {
+            if self.options.registers_brokers && self.authority() != Authority::InDoubt {
                 self.registering = Registering::kept(running, &log, &self.driver, &self.shared.registry);
             }
         }

@@ -53,6 +53,9 @@ pub struct MigrationOptions {
     pub metadata_version: MetadataVersion,
     /// Which brokers in ZooKeeper mode are served.
     pub service: Service,
+    /// Whether brokers are registered and fenced in the log. Not for a controller that only runs for a rollback: it elects no
+    /// leaders, and if it registered the new run of a broker, no later controller could notice that restart.
+    pub registers_brokers: bool,
     /// The controllers' `inter.broker.listener.name`, in upper case, where brokers in ZooKeeper mode are reached;
     /// `None` if nothing is sent to them.
     pub inter_broker_listener: Option<String>,
@@ -89,6 +92,7 @@ impl MigrationOptions {
             cluster_id: cluster_id.into(),
             metadata_version: MetadataVersion::LATEST_PRODUCTION,
             service: Service::None,
+            registers_brokers: true,
             inter_broker_listener: None,
             among_brokers: BTreeMap::new(),
             operator: OperatorsSettings::default(),

@@ -37,14 +37,13 @@ impl Registrations {
         Ok(Self { brokers, claimed: created.next().flatten() })
     }
 
-    /// The members of an ISR that have registered since transaction `written` wrote it. There are none if no other member
-    /// has run all the time, because no controller would have a better choice. Earlier restarts were the concern of the
-    /// brokers' own controller.
-    fn unseen_restarts(&self, isr: &[NodeId], written: i64) -> Vec<NodeId> {
-        let Some(since) = self.claimed.map(|claimed| claimed.max(written)) else { return Vec::new() };
-        let live = isr.iter().copied().filter(|id| self.brokers.contains_key(id));
-        let (restarted, steady): (Vec<_>, Vec<_>) = live.partition(|id| self.brokers[id] > since);
-        if steady.is_empty() { Vec::new() } else { restarted }
+    /// The members of an ISR that have registered since transaction `written` wrote it. A sole member does not count, because
+    /// no controller has another choice. Restarts before the claim were the concern of the brokers' own controller.
+    fn unseen_restarts(&self, isr: &[NodeId], written: i64) -> impl Iterator<Item = NodeId> {
+        let since = self.claimed.filter(|_| isr.len() > 1).map(|claimed| claimed.max(written));
+        isr.iter()
+            .copied()
+            .filter(move |id| self.brokers.get(id).zip(since).is_some_and(|(began, since)| *began > since))
     }
 }
 
@@ -122,21 +121,22 @@ mod tests {
 
     /// Broker 1 registered in transaction 10, brokers 2 and 3 in 50. Broker 4 is down.
     #[test]
-    fn a_restart_is_unseen_if_the_isr_is_older_and_has_a_better_replica() {
+    fn a_restart_is_unseen_if_the_isr_is_older_and_has_another_member() {
         type Row = (&'static str, Option<i64>, &'static [i32], i64, &'static [i32]);
-        let rows: [Row; 7] = [
+        let rows: [Row; 8] = [
             ("the ISR is older than the restart", Some(20), &[2, 1], 30, &[2]),
             ("and older than the claim", Some(20), &[1, 2, 3], 5, &[2, 3]),
             ("a controller has written it since", Some(20), &[2, 1], 60, &[]),
             ("the restart came before the claim", Some(55), &[2, 1], 30, &[]),
             ("nothing was claimed", None, &[2, 1], 30, &[]),
-            ("all members were restarted", Some(20), &[2, 3], 30, &[]),
-            ("the other member is down", Some(20), &[2, 4], 30, &[]),
+            ("all members were restarted", Some(20), &[2, 3], 30, &[2, 3]),
+            ("the other member is down, or in KRaft mode", Some(20), &[2, 4], 30, &[2]),
+            ("it is the only member", Some(20), &[2], 30, &[]),
         ];
         for (what, claimed, isr, written, expected) in rows {
             let brokers = [(NodeId(1), 10), (NodeId(2), 50), (NodeId(3), 50)].into();
             let isr: Vec<_> = isr.iter().copied().map(NodeId).collect();
-            let found = Registrations { brokers, claimed }.unseen_restarts(&isr, written);
+            let found: Vec<_> = Registrations { brokers, claimed }.unseen_restarts(&isr, written).collect();
             assert!(found.iter().map(|id| &id.0).eq(expected), "{what}: {found:?}");
         }
     }

@@ -36,12 +36,32 @@ pub(super) async fn run_with_rollback(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
     cluster.fill_topic("first", &[&[1, 0]], 500).await?;
     cluster.take_over().await?;
-    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    cluster.move_to_kraft_mode(0, &[]).await?;
     let zookeeper = cluster.zookeeper.server.address();
     let rollback = ["rollback", "--zookeeper", &zookeeper];
-    let first = cluster.operator.run(&rollback).await?;
-    let is_named = first.was_refused() && first.text.contains(&format!("restart of these brokers: {LEADER}."));
-    if run.check("`rollback` is refused, and names the broker", is_named, &first) {
+    let restart = format!("restart of these brokers: {LEADER}.");
+
+    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    let refused = cluster.operator.run(&rollback).await?;
+    let names_both = refused.text.contains(&restart) && refused.text.contains("in KRaft mode (0)");
+    run.check(
+        "`rollback` names the restart, and the broker in KRaft mode",
+        refused.was_refused() && names_both,
+        &refused,
+    );
+    // The refused command must not have hidden the restart from them.
+    cluster.start_controllers().await?;
+    cluster.check_works().await?;
+
+    cluster.brokers[0].stop().await?;
+    cluster.brokers[0].forget_metadata()?;
+    cluster.brokers[0].start().await?;
+    cluster.wait_until_in_sync().await?;
+    cluster.fill_topic("second", &[&[1, 0]], 500).await?;
+    restart_unseen(run, &mut cluster, "second", Blindness::Dead).await?;
+    let refused = cluster.operator.run(&rollback).await?;
+    if run.check("the restart alone refuses it too", refused.was_refused() && refused.text.contains(&restart), &refused)
+    {
         run.step(format_args!("as it advises, broker {LEADER} is killed, and started after the rollback"));
         cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;
         cluster.operator.require(&rollback).await?;

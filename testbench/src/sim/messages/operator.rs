@@ -105,6 +105,7 @@ impl Operator {
             Some(Ok(answer)) => return Some(answer),
             Some(Err(failure)) => {
                 let refusal = format!("{verb}: {}: {}", failure.what(), failure.reasons().join("; "));
+                self.kill_restarted_brokers(&refusal);
                 if refusal != self.refusal {
                     self.cluster.lock().note(&refusal);
                     self.refusal = refusal;
@@ -114,6 +115,17 @@ impl Operator {
         }
         sleep(draw_seconds(&mut self.random, 1, 4)).await;
         None
+    }
+
+    /// Follows the advice of a rollback that is refused over restarts.
+    fn kill_restarted_brokers(&self, refusal: &str) {
+        let named = refusal.split_once("the restart of these brokers: ").and_then(|(_, rest)| rest.split('.').next());
+        let mut cluster = self.cluster.lock();
+        for id in named.into_iter().flat_map(|list| list.split(", ")).filter_map(|id| id.parse().ok()) {
+            cluster.note(format_args!("the operator kills broker {id}"));
+            cluster.judge.suspect(id);
+            cluster.end_run(id, false, Duration::from_secs(60));
+        }
     }
 
     /// Returns whether the brokers are taken over for good.
