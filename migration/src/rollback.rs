@@ -157,6 +157,14 @@ pub fn brokers_in_kraft_mode(image: &MetadataImage, present: &[NodeId]) -> Vec<N
     brokers.map(|(id, _)| id).filter(|id| !present.contains(id)).collect()
 }
 
+/// Checks that a rollback would harm no broker, and writes nothing.
+///
+/// # Errors
+/// `Unsupported`: a broker runs in KRaft mode, or no controller has seen the restart of one. Those of [`plan_rollback`].
+pub async fn check_rollback(ports: &RollbackPorts, options: RollbackOptions) -> Result<()> {
+    check_brokers(ports, &plan_rollback(ports).await?, options).await
+}
+
 /// Refuses a plan that would harm brokers, with every reason, because one flag overrides all of them.
 async fn check_brokers(ports: &RollbackPorts, plan: &GiveBackPlan, options: RollbackOptions) -> Result<()> {
     // A rollback that is already finished is only reported again.
@@ -206,7 +214,7 @@ pub async fn roll_back(
     let before = ports.log.image().zk_migration_state();
     if let Some(handle) = handle.filter(|_| before != ZkMigrationState::Migration) {
         // A rollback that will be refused must not stop anything.
-        check_brokers(ports, &plan(ports, &ports.log.image(), None).await?, options).await?;
+        check_rollback(ports, options).await?;
         stop(handle).await;
         ports.log.end().await?;
     }

@@ -18,7 +18,9 @@ use metadata_core::give_back::{ControllerRole as _, GiveBackPlan, GiveBackStage,
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
-use migration::rollback::{RollbackOptions, RollbackPorts, brokers_in_kraft_mode, plan_rollback, roll_back};
+use migration::rollback::{
+    RollbackOptions, RollbackPorts, brokers_in_kraft_mode, check_rollback, plan_rollback, roll_back,
+};
 use store_kraft::{KraftLog, QuorumLog, QuorumSeal};
 use store_zk::ZkStore;
 use store_zk::client::ZkConnector;
@@ -82,6 +84,11 @@ impl Work {
         Self { ports, store, handle, place, order, has_begun: false }
     }
 
+    fn options(&self) -> RollbackOptions {
+        let RollbackOrder { election_max, despite_brokers, .. } = self.order;
+        RollbackOptions { election_max, despite_brokers, has_begun: self.has_begun, ..RollbackOptions::default() }
+    }
+
     async fn run(self) -> Result<RollbackReport, Failure> {
         let state = self.ports.log.image().zk_migration_state();
         // Only the report needs these, so an unreadable topic must not prevent a rollback.
@@ -93,10 +100,7 @@ impl Work {
             let in_kraft_mode = brokers_in_kraft_mode(&self.ports.log.image(), &governance.brokers);
             return Ok(report.with_brokers_in_kraft_mode(&in_kraft_mode));
         }
-        let RollbackOrder { election_max, despite_brokers, .. } = self.order;
-        let options =
-            RollbackOptions { election_max, despite_brokers, has_begun: self.has_begun, ..RollbackOptions::default() };
-        let done = roll_back(&self.ports, self.handle.as_ref(), options).await.map_err(refused)?;
+        let done = roll_back(&self.ports, self.handle.as_ref(), self.options()).await.map_err(refused)?;
         Ok(RollbackReport::done(self.place, state, &done, &brokers))
     }
 }
@@ -383,8 +387,12 @@ pub async fn rollback_on_disk(
         Ok(None)
     };
     let result = match planned {
-        // Only a controller that dual-writes can finish a half-written batch in ZooKeeper.
-        Ok(Some(plan)) if plan.must_drain() => Ok(None),
+        // Only a controller that dual-writes can finish a half-written batch in ZooKeeper. The check comes first, because
+        // the partition states that this writes would look newer than a restart.
+        Ok(Some(plan)) if plan.must_drain() => {
+            let work = work(order);
+            check_rollback(&work.ports, work.options()).await.map(|()| None).map_err(refused)
+        }
         Ok(_) => work(order).run().await.map(Some),
         Err(failure) => Err(failure),
     };

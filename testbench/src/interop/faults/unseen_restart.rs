@@ -33,8 +33,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 
 /// The operator answers the death of the controllers with `rollback`. The brokers' controller can't notice the restart.
 pub(super) async fn run_with_rollback(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
-    cluster.fill_topic("first", &[&[1, 0]], 500).await?;
+    let mut cluster = Cluster::start(run, Setup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
+    cluster.fill_topic("first", &[&[1, 0, 2]], 500).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
     let zookeeper = cluster.zookeeper.server.address();
@@ -57,8 +57,15 @@ pub(super) async fn run_with_rollback(run: &Run) -> Result<(), Failure> {
     cluster.brokers[0].forget_metadata()?;
     cluster.brokers[0].start().await?;
     cluster.wait_until_in_sync().await?;
-    cluster.fill_topic("second", &[&[1, 0]], 500).await?;
-    restart_unseen(run, &mut cluster, "second", Blindness::Dead).await?;
+    run.step("the controllers lose ZooKeeper and broker 2 leaves the ISR, so `rollback` has that state to write");
+    cluster.controllers.link.cut();
+    cluster.brokers[2].signal("STOP")?;
+    // A follower only lags once there is something to fetch.
+    cluster.client.write(0, "first", 0, 1).await?;
+    let has_left = async || cluster.client.partition(0, "first", 0).await.is_ok_and(|it| !it.isr.contains(&2));
+    until("the ISR lacks broker 2", has_left).await?;
+    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    cluster.brokers[2].signal("CONT")?;
     let refused = cluster.operator.run(&rollback).await?;
     if run.check("the restart alone refuses it too", refused.was_refused() && refused.text.contains(&restart), &refused)
     {
