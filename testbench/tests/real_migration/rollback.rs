@@ -282,7 +282,9 @@ async fn live_brokers_that_elect_nobody_are_told_of_and_the_next_run_sees_the_el
     drop(Running::start(&cluster).await.stop().await);
     // They keep their registrations, but none of them can be elected.
     let brokers = cluster.hold_brokers().await;
-    let ended = roll_back(&cluster, &["--election-seconds", "1"]).await;
+    let refused = roll_back(&cluster, &[]).await;
+    assert_eq!(refused.code, Some(3), "they have registered while there was no controller: {refused:#?}");
+    let ended = roll_back(&cluster, &["--election-seconds", "1", "--despite-brokers"]).await;
     assert_eq!(ended.code, Some(1), "{ended:#?}");
     let found = ["rolled_back", "wrote", "elected"].map(|field| &ended.object[field]);
     assert_eq!(found, [&true.into(), &true.into(), &Value::Null], "{ended:#?}");
