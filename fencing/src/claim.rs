@@ -13,7 +13,7 @@
 //! | any | our own id with a KRaft epoch above ours | none | MIGRATION | refuse: the log is an old copy |
 //! | any | any | ours, by our own id in an epoch above ours | any | refuse: the log is an old copy |
 //! | any | any | ours, of an epoch that began at another time in our log | MIGRATION | refuse: another copy of the log |
-//! | any | KRaft epoch above ours, or ours with another id | none | PRE_MIGRATION | refuse: another log's controller |
+//! | any | any KRaft epoch | none | PRE_MIGRATION | refuse: a controller without its marker |
 //! | any | KRaft epoch above ours, or ours with another id | any | any | refuse: fenced |
 //! | any | any | ours, by another id in an epoch above ours or in ours | any | refuse: fenced |
 //! | any | any | none | PRE_MIGRATION | claim, create the marker, copy |
@@ -239,13 +239,14 @@ pub enum ClaimRefusal {
         /// Our epoch.
         own_epoch: KRaftLeaderEpoch,
     },
-    /// A KRaft controller holds `/controller`, and it does not belong to our quorum, because there is no marker.
+    /// A KRaft controller holds `/controller`, and no marker shows whose it is or which restarts it has seen.
     #[error(
-        "/controller belongs to KRaft controller {holder} with epoch {holder_epoch}, but there is no /migration of \
-         this log: a controller of another log claimed this ZooKeeper. Stop it; if its migration was abandoned, \
-         run `deleteall /controller`, then try again"
+        "/controller belongs to KRaft controller {holder} with epoch {holder_epoch}, but there is no /migration: it was \
+         deleted, or a controller of another log claimed this ZooKeeper. Stop all controllers. If a broker's machine has \
+         been down since that claim, kill the broker, and start it only after the next step. Run `deleteall \
+         /controller`, then try again"
     )]
-    ForeignController {
+    ControllerWithoutMarker {
         /// The controller that holds it.
         holder: NodeId,
         /// That controller's epoch.
@@ -325,7 +326,7 @@ impl ClaimRefusal {
             Self::NoKafkaCluster
             | Self::EpochOutOfRange { .. }
             | Self::ForeignMarker { .. }
-            | Self::ForeignController { .. } => ErrorKind::Invalid,
+            | Self::ControllerWithoutMarker { .. } => ErrorKind::Invalid,
             Self::Fenced { .. } | Self::NewerMarker { .. } => ErrorKind::ControllerFenced,
             Self::AheadOfLog { .. } | Self::OldCopy { .. } | Self::AnotherCopy { .. } => ErrorKind::Corrupt,
             Self::GovernedElsewhere { .. } => ErrorKind::GovernedElsewhere,
@@ -363,14 +364,13 @@ pub fn decide_claim(
     newest_log(facts, own, expected)?;
     let writer = facts.marker.as_ref().and_then(|marker| marker.writer);
     same_log(writer, own, expected)?;
-    let controller =
-        controller_step(facts.controller, own).map_err(|fenced| match (fenced, expected, &facts.marker) {
-            // A controller of our quorum claims and creates the marker in one multi.
-            (ClaimRefusal::Fenced { holder, holder_epoch, .. }, Expected::Nothing, None) => {
-                ClaimRefusal::ForeignController { holder, holder_epoch }
-            }
-            (fenced, _, _) => fenced,
-        })?;
+    // A controller of our quorum claims and creates the marker in one multi.
+    if let (Expected::Nothing, None, Some(holder)) = (expected, &facts.marker, facts.controller)
+        && let Some(holder_epoch) = holder.kraft_epoch
+    {
+        return Err(ClaimRefusal::ControllerWithoutMarker { holder: holder.id, holder_epoch });
+    }
+    let controller = controller_step(facts.controller, own)?;
     newest_leader(writer, own)?;
     let ours = governed_by_us(facts, controller_epoch, own, voters);
     let is_resumed = facts.marker.as_ref().is_some_and(|marker| marker.sync == SyncState::Overruling);

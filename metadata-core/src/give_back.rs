@@ -7,8 +7,6 @@
 //! ([`ControllerRole::give_back`]). [`RollbackKeeper`] keeps a copy of what was removed on our side, and ensures that
 //! this log never claims again.
 
-use std::collections::BTreeSet;
-
 use async_trait::async_trait;
 
 use crate::error::Result;
@@ -123,9 +121,6 @@ pub struct PartitionsSeen {
     pub version_below: u64,
     /// The first ones of both kinds, a sentence each.
     pub named: Vec<String>,
-    /// Brokers that have registered anew since our first claim, and are still in an ISR from before, beside other
-    /// replicas. After a power cut they may lack messages, and the next controller could not tell.
-    pub unseen_restarts: BTreeSet<NodeId>,
 }
 
 /// The plan of a rollback, based on one consistent look.
@@ -147,6 +142,10 @@ pub struct GiveBackPlan {
     pub position: Option<Position>,
     /// The result of the look at the partition states.
     pub partitions: PartitionsSeen,
+    /// Brokers that have registered anew since our first claim, and are still in an ISR from before, beside other
+    /// replicas. After a power cut they may lack messages, and the next controller could not tell. If ZooKeeper no longer
+    /// shows when that claim was, earlier restarts count too. Empty unless the plan removes our `/controller`.
+    pub unseen_restarts: Vec<NodeId>,
     /// Topics that a tool has marked for deletion in ZooKeeper. Our controllers ignore that mark; the next one in
     /// ZooKeeper mode deletes them.
     pub marked_for_deletion: Vec<String>,
@@ -158,10 +157,11 @@ impl GiveBackPlan {
         self.raise.is_some() || !self.deleted.is_empty()
     }
 
-    /// [`PartitionsSeen::unseen_restarts`], unless the brokers have their own controller already.
-    pub fn unseen_restarts(&self) -> Vec<NodeId> {
-        let holds_role = matches!(self.stage, GiveBackStage::RoleHeld | GiveBackStage::Migrating);
-        self.partitions.unseen_restarts.iter().copied().filter(|_| holds_role).collect()
+    /// Whether dual-write must pause before the write, because the role is ours and the log, which is in `state`, has
+    /// changes for ZooKeeper.
+    pub fn must_drain(&self, state: ZkMigrationState) -> bool {
+        state == ZkMigrationState::Migration
+            && matches!(self.stage, GiveBackStage::Migrating | GiveBackStage::ControllerLeft)
     }
 }
 
@@ -224,14 +224,25 @@ pub trait ControllerRole: Send + Sync {
     async fn partition_epoch_max(&self) -> Result<Option<ZkControllerEpoch>>;
 }
 
+/// How far a rollback of this log has come, according to its [`RollbackKeeper`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RollbackProgress {
+    /// None was begun, or it was abandoned.
+    NotBegun,
+    /// [`RollbackKeeper::begin`] was called, so the role may have been given back.
+    Begun,
+    /// [`RollbackKeeper::seal`] was called.
+    Sealed,
+}
+
 /// What our side stores for a rollback. Each method is durable on return.
 #[async_trait]
 pub trait RollbackKeeper: Send + Sync {
-    /// Whether a rollback was finished here ([`Self::seal`]).
+    /// What has been recorded so far, also by an earlier process.
     ///
     /// # Errors
     /// The record can't be read.
-    async fn is_sealed(&self) -> Result<bool>;
+    async fn progress(&self) -> Result<RollbackProgress>;
 
     /// Stores a copy of what the plan removes, and the fact that a rollback has begun. From then on no controller may
     /// start on this log until the rollback is finished or [abandoned](Self::abandon), because one whose log is in

@@ -38,7 +38,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
-use metadata_core::give_back::{ControllerRole, GiveBackPlan, GiveBackStage, OwnLog, RollbackKeeper};
+use metadata_core::give_back::{ControllerRole, GiveBackPlan, OwnLog, RollbackKeeper, RollbackProgress};
 use metadata_core::id::{NodeId, Position, ZkControllerEpoch};
 use metadata_core::image::{BrokerRegistration, MetadataImage};
 use metadata_core::log::MetadataLog;
@@ -75,28 +75,20 @@ pub struct RollbackOptions {
     /// The operator accepts that brokers in KRaft mode are left without a controller, and vouches for the messages of
     /// brokers whose restart no controller has seen.
     pub despite_brokers: bool,
-    /// Whether this call goes on with an interrupted rollback. Brokers in KRaft mode were judged when it began, and none can
-    /// have registered since. Restarts are looked for again.
-    pub has_begun: bool,
 }
 
 impl Default for RollbackOptions {
     /// A minute for the pause, half a minute for the election, and no broker left behind.
     fn default() -> Self {
-        Self {
-            drain_max: Duration::from_secs(60),
-            election_max: Duration::from_secs(30),
-            despite_brokers: false,
-            has_begun: false,
-        }
+        Self { drain_max: Duration::from_secs(60), election_max: Duration::from_secs(30), despite_brokers: false }
     }
 }
 
 /// A finished rollback: nothing of this log is left in ZooKeeper, and the log is sealed.
 #[derive(Debug, Clone)]
 pub struct RolledBack {
-    /// The plan that was carried out. Its stage is [`GiveBackStage::GivenBack`] if everything was done before, and
-    /// [`GiveBackStage::NothingTaken`] if there was nothing to do.
+    /// The plan that was carried out. Its stage is `GivenBack` if everything was done before, and `NothingTaken` if
+    /// there was nothing to do.
     pub plan: GiveBackPlan,
     /// Whether this call wrote to ZooKeeper.
     pub wrote: bool,
@@ -157,36 +149,34 @@ pub fn brokers_in_kraft_mode(image: &MetadataImage, present: &[NodeId]) -> Vec<N
     brokers.map(|(id, _)| id).filter(|id| !present.contains(id)).collect()
 }
 
-/// Checks that a rollback would harm no broker, and writes nothing.
+/// Checks that a plan would harm no broker, and writes nothing.
 ///
 /// # Errors
-/// `Unsupported`: a broker runs in KRaft mode, or no controller has seen the restart of one. Those of [`plan_rollback`].
-pub async fn check_rollback(ports: &RollbackPorts, options: RollbackOptions) -> Result<()> {
-    check_brokers(ports, &plan_rollback(ports).await?, options).await
-}
-
-/// Refuses a plan that would harm brokers, with every reason, because one flag overrides all of them.
-async fn check_brokers(ports: &RollbackPorts, plan: &GiveBackPlan, options: RollbackOptions) -> Result<()> {
+/// `Unsupported`: a broker runs in KRaft mode, or no controller has seen the restart of one. The error has every reason,
+/// because one option overrides all of them. Those of [`ControllerRole::governance`] and [`RollbackKeeper::progress`].
+pub async fn check_rollback(ports: &RollbackPorts, plan: &GiveBackPlan, options: RollbackOptions) -> Result<()> {
     // A rollback that is already finished is only reported again.
     if options.despite_brokers || !plan.writes() {
         return Ok(());
     }
-    let listed = |ids: Vec<NodeId>| {
+    let listed = |ids: &[NodeId]| {
         Some(ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")).filter(|list| !list.is_empty())
     };
     let image = ports.log.image();
-    let mut left = if options.has_begun { Vec::new() } else { brokers_in_kraft_mode(&image, &[]) };
+    // They were judged when an interrupted rollback began, and none can have registered since.
+    let has_begun = ports.keeper.progress().await? == RollbackProgress::Begun;
+    let mut left = if has_begun { Vec::new() } else { brokers_in_kraft_mode(&image, &[]) };
     if !left.is_empty() {
         left = brokers_in_kraft_mode(&image, &ports.role.governance().await?.brokers);
     }
-    let in_kraft_mode = listed(left).map(|left| {
+    let in_kraft_mode = listed(&left).map(|left| {
         format!(
             "the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode, and \
              wait until they run; if their processes have certainly ended, add --despite-brokers"
         )
     });
     // A controller that is elected takes the brokers as they are, so a restarted one would stay the leader.
-    let restarted = listed(plan.unseen_restarts()).map(|unseen| {
+    let restarted = listed(&plan.unseen_restarts).map(|unseen| {
         format!(
             "no controller has seen the restart of these brokers: {unseen}. They still count as in sync, so if one has \
              lost power, the other replicas would drop what it has lost. Kill each one whose machine was down, and start \
@@ -214,7 +204,7 @@ pub async fn roll_back(
     let before = ports.log.image().zk_migration_state();
     if let Some(handle) = handle.filter(|_| before != ZkMigrationState::Migration) {
         // A rollback that will be refused must not stop anything.
-        check_rollback(ports, options).await?;
+        check_rollback(ports, &plan_rollback(ports).await?, options).await?;
         stop(handle).await;
         ports.log.end().await?;
     }
@@ -259,7 +249,7 @@ async fn plan_once(ports: &RollbackPorts, image: &MetadataImage, drained: Option
         epoch: extent.epochs.last().map_or(led, |(newest, _)| led.max(*newest)),
         extent,
         drained,
-        sealed: ports.keeper.is_sealed().await?,
+        sealed: ports.keeper.progress().await? == RollbackProgress::Sealed,
     };
     ports.role.plan_give_back(&own, image).await
 }
@@ -343,18 +333,14 @@ async fn drained_plan(
     image: &MetadataImage,
 ) -> Result<(Option<Held>, GiveBackPlan)> {
     let found = plan(ports, image, None).await?;
-    let must_drain = image.zk_migration_state() == ZkMigrationState::Migration
-        && matches!(found.stage, GiveBackStage::Migrating | GiveBackStage::ControllerLeft);
-    let (held, planned) = match handle.filter(|_| must_drain) {
-        None => (None, found),
-        Some(handle) => {
-            let held = hold(ports, handle, options.drain_max).await?;
-            let planned = plan(ports, &held.image, Some(held.image.position())).await?;
-            (Some(held), planned)
-        }
+    check_rollback(ports, &found, options).await?;
+    let Some(handle) = handle.filter(|_| found.must_drain(image.zk_migration_state())) else {
+        return Ok((None, found));
     };
-    check_brokers(ports, &planned, options).await?;
-    Ok((held, planned))
+    let held = hold(ports, handle, options.drain_max).await?;
+    let planned = plan(ports, &held.image, Some(held.image.position())).await?;
+    check_rollback(ports, &planned, options).await?;
+    Ok((Some(held), planned))
 }
 
 /// Pauses dual-write, retrying within the limit until it is reached.

@@ -14,7 +14,7 @@ use broker_registry::Service;
 use metadata_core::contract::{MemStore, Mutant};
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::give_back::{
-    ControllerRole, GiveBackPlan, GiveBackStage, Governance, OwnLog, PartitionsSeen, RollbackKeeper,
+    ControllerRole, GiveBackPlan, GiveBackStage, Governance, OwnLog, PartitionsSeen, RollbackKeeper, RollbackProgress,
 };
 use metadata_core::id::{BrokerEpoch, NodeId, ZkControllerEpoch};
 use metadata_core::image::MetadataImage;
@@ -211,6 +211,7 @@ impl ControllerRole for Role {
             unfinished: None,
             position: None,
             partitions: PartitionsSeen::default(),
+            unseen_restarts: Vec::new(),
             marked_for_deletion: Vec::new(),
         })
     }
@@ -230,8 +231,8 @@ impl ControllerRole for Role {
 
 #[async_trait]
 impl RollbackKeeper for Role {
-    async fn is_sealed(&self) -> Result<bool> {
-        Ok(false)
+    async fn progress(&self) -> Result<RollbackProgress> {
+        Ok(RollbackProgress::NotBegun)
     }
 
     async fn begin(&self, _: &GiveBackPlan) -> Result<()> {

@@ -10,6 +10,7 @@ use metadata_core::contract::MemLog;
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::give_back::{
     ControllerRole, GiveBackPlan, GiveBackStage, Governance, OwnLog, PartitionsSeen, RaisedEpoch, RollbackKeeper,
+    RollbackProgress,
 };
 use metadata_core::id::{NodeId, ZkControllerEpoch, ZkVersion};
 use metadata_core::image::MetadataImage;
@@ -85,10 +86,8 @@ impl ControllerRole for Script {
             epoch_entry: None,
             unfinished: None,
             position: None,
-            partitions: PartitionsSeen {
-                unseen_restarts: self.restarted.iter().copied().collect(),
-                ..Default::default()
-            },
+            partitions: PartitionsSeen::default(),
+            unseen_restarts: self.restarted.clone(),
             marked_for_deletion: Vec::new(),
         })
     }
@@ -126,8 +125,12 @@ impl ControllerRole for Script {
 
 #[async_trait]
 impl RollbackKeeper for Script {
-    async fn is_sealed(&self) -> Result<bool> {
-        Ok(self.told().contains(&"seal"))
+    async fn progress(&self) -> Result<RollbackProgress> {
+        Ok(match self.told().last() {
+            None | Some(&"abandon") => RollbackProgress::NotBegun,
+            Some(&"seal") => RollbackProgress::Sealed,
+            Some(_) => RollbackProgress::Begun,
+        })
     }
 
     async fn begin(&self, _: &GiveBackPlan) -> Result<()> {
@@ -241,8 +244,8 @@ async fn no_broker_in_kraft_mode_is_left_behind() {
         assert_eq!(done.as_ref().err().map(Error::kind), refused.then_some(ErrorKind::Unsupported), "{case}");
         assert_eq!(script.told().is_empty(), refused, "{case}");
         if refused {
-            let interrupted = RollbackOptions { has_begun: true, ..options };
-            assert!(roll_back(&ports, None, interrupted).await.unwrap().wrote, "it was judged before: {case}");
+            script.tell("begin");
+            assert!(roll_back(&ports, None, options).await.unwrap().wrote, "it was judged before: {case}");
         } else {
             // A second run only reports what was done.
             let options = RollbackOptions { despite_brokers: false, ..options };
@@ -255,10 +258,14 @@ async fn no_broker_in_kraft_mode_is_left_behind() {
 async fn a_restart_that_no_controller_has_seen_keeps_the_role_from_going_back() {
     for (despite_brokers, has_begun) in [(false, false), (false, true), (true, false)] {
         let script = Arc::new(Script { restarted: vec![NodeId(2)], ..Script::default() });
-        let done = roll_back(&ports(&script), None, RollbackOptions { despite_brokers, has_begun, ..options() }).await;
+        if has_begun {
+            script.tell("begin");
+        }
+        let before = script.told();
+        let done = roll_back(&ports(&script), None, RollbackOptions { despite_brokers, ..options() }).await;
         let refusal = done.err().map(|error| (error.kind(), error.to_string().contains("these brokers: 2.")));
         assert_eq!(refusal, (!despite_brokers).then_some((ErrorKind::Unsupported, true)));
-        assert_eq!(script.told().is_empty(), !despite_brokers);
+        assert_eq!(script.told() == before, !despite_brokers);
     }
 }
 

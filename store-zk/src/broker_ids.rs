@@ -118,7 +118,7 @@ async fn registrations(
     names: &[String],
 ) -> std::result::Result<(BTreeMap<NodeId, BrokerPresence>, Vec<WatchFuture>), ZkError> {
     let named = names.iter().filter_map(|name| match name.parse() {
-        Ok(id) => Some((NodeId(id), format!("{}/{name}", path::BROKER_IDS))),
+        Ok(id) => Some((NodeId(id), path::broker(NodeId(id)))),
         Err(_) => {
             tracing::warn!(znode = name, "a child of /brokers/ids is not a broker id and is ignored");
             None

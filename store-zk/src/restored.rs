@@ -77,6 +77,7 @@ mod tests {
             notify: false,
             projection: 1,
             restored: false,
+            recreated: false,
         };
         Some(Marker { position, chain: Some(chain), ..Marker::default() })
     }

@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use broker_service::write::Turns;
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, Outcome};
-use metadata_core::give_back::{ControllerRole as _, GiveBackPlan, GiveBackStage, RollbackKeeper};
+use metadata_core::give_back::{ControllerRole as _, GiveBackPlan, GiveBackStage, RollbackKeeper, RollbackProgress};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
@@ -55,8 +55,6 @@ struct Work {
     handle: Option<MigrationHandle>,
     place: Where,
     order: RollbackOrder,
-    /// See [`RollbackOptions::has_begun`].
-    has_begun: bool,
 }
 
 impl Work {
@@ -81,12 +79,32 @@ impl Work {
             Some(interceptor) => interceptor.rollback(ports),
             None => ports,
         };
-        Self { ports, store, handle, place, order, has_begun: false }
+        Self { ports, store, handle, place, order }
     }
 
     fn options(&self) -> RollbackOptions {
         let RollbackOrder { election_max, despite_brokers, .. } = self.order;
-        RollbackOptions { election_max, despite_brokers, has_begun: self.has_begun, ..RollbackOptions::default() }
+        RollbackOptions { election_max, despite_brokers, ..RollbackOptions::default() }
+    }
+
+    /// The plan, if dual-write must pause for it: only a controller can finish a batch that is half written.
+    async fn plan_that_needs_a_controller(&self) -> Result<Option<GiveBackPlan>, Failure> {
+        let state = self.ports.log.image().zk_migration_state();
+        if state != ZkMigrationState::Migration {
+            return Ok(None);
+        }
+        Ok(Some(plan_rollback(&self.ports).await.map_err(refused)?).filter(|plan| plan.must_drain(state)))
+    }
+
+    /// [`Self::run`], or `None` if that needs a controller and nothing forbids it.
+    async fn run_without_a_controller(self) -> Result<Option<RollbackReport>, Failure> {
+        if !self.order.dry_run
+            && let Some(plan) = self.plan_that_needs_a_controller().await?
+        {
+            // Now, because the partition states that the controller writes would look newer than a restart.
+            return check_rollback(&self.ports, &plan, self.options()).await.map(|()| None).map_err(refused);
+        }
+        self.run().await.map(Some)
     }
 
     async fn run(self) -> Result<RollbackReport, Failure> {
@@ -184,7 +202,6 @@ impl GivingBack {
         let handle = acts.then(|| self.handle.clone());
         let place = self.connector.describe();
         let work = Work::new(log, store, handle, &self.data_dir, place, order, self.interceptor.as_ref());
-        let work = Work { has_begun: self.has_begun(), ..work };
         let (over, status, log) = (self.over.clone(), self.handle.watch(), Arc::clone(&self.log));
         let this = self.clone();
         self.turns.closed.fetch_or(!order.dry_run, Ordering::SeqCst);
@@ -266,8 +283,14 @@ impl QuorumKeeper {
 
 #[async_trait]
 impl RollbackKeeper for QuorumKeeper {
-    async fn is_sealed(&self) -> metadata_core::error::Result<bool> {
-        Ok(self.own.is_sealed().await? || self.log.seal() == Some(QuorumSeal::RolledBack))
+    async fn progress(&self) -> metadata_core::error::Result<RollbackProgress> {
+        Ok(match (self.own.progress().await?, self.log.seal()) {
+            (RollbackProgress::Sealed, _) | (_, Some(QuorumSeal::RolledBack)) => RollbackProgress::Sealed,
+            (_, Some(QuorumSeal::RollbackBegun)) => RollbackProgress::Begun,
+            (own, _) if self.log.quorum().members.len() == 1 => own,
+            // Another leader has abandoned what this one began.
+            _ => RollbackProgress::NotBegun,
+        })
     }
 
     async fn begin(&self, plan: &GiveBackPlan) -> metadata_core::error::Result<()> {
@@ -376,31 +399,13 @@ pub async fn rollback_on_disk(
     let quorum = Arc::<dyn QuorumLog>::clone(&log);
     let store = Arc::new(zk_store(connector, &options.settings, quorum, version, options.deletions_share_max));
     let zookeeper = options.connector.describe();
-    let work = |order| {
-        let (log, store) = (Arc::clone(&log), Arc::clone(&store));
-        Work::new(log, store, None, &data_dir, zookeeper.clone(), order, options.interceptor.as_ref())
-    };
-    let migrating = log.image().zk_migration_state() == ZkMigrationState::Migration;
-    let planned = if migrating && !order.dry_run {
-        work(RollbackOrder { dry_run: true, ..order }).run().await.map(Some)
-    } else {
-        Ok(None)
-    };
-    let result = match planned {
-        // Only a controller that dual-writes can finish a half-written batch in ZooKeeper. The check comes first, because
-        // the partition states that this writes would look newer than a restart.
-        Ok(Some(plan)) if plan.must_drain() => {
-            let work = work(order);
-            check_rollback(&work.ports, work.options()).await.map(|()| None).map_err(refused)
-        }
-        Ok(_) => work(order).run().await.map(Some),
-        Err(failure) => Err(failure),
-    };
+    let work = Work::new(Arc::clone(&log), store, None, &data_dir, zookeeper, order, options.interceptor.as_ref());
+    let result = work.run_without_a_controller().await;
     log.shutdown().await.map_err(|error| Failure::from(error).while_doing("the log did not close cleanly"))?;
     match result? {
         Some(report) => Ok(report),
         None => {
-            drop((log, store));
+            drop(log);
             with_a_controller(options, data_dir, order).await
         }
     }
@@ -432,19 +437,12 @@ async fn look_again(
         role: Arc::<ZkStore>::clone(&store),
         keeper: Arc::new(SealKeeper::new(&data_dir.path)),
     };
-    let work = |order| Work {
-        ports: ports.clone(),
-        store: Arc::clone(&store),
-        handle: None,
-        place: place.clone(),
-        order,
-        has_begun: false,
-    };
-    if work(RollbackOrder { dry_run: true, ..order }).run().await?.must_drain() {
+    let work = Work { ports, store, handle: None, place, order };
+    if work.plan_that_needs_a_controller().await?.is_some() {
         // ZooKeeper holds the migration again, perhaps from a backup. Rolling that back takes a controller.
         return Err(not_opened_alone(not_opened, &data_dir));
     }
-    work(order).run().await
+    work.run().await
 }
 
 fn not_opened_alone(error: Error, data_dir: &DataDir) -> Failure {
@@ -471,7 +469,7 @@ pub async fn rollback_for_others(
     order: RollbackOrder,
 ) -> Result<RollbackReport, Failure> {
     let place = Where { cluster_id: cluster_id.to_owned(), data_dir: None, zookeeper };
-    Work { ports, store, handle: None, place, order, has_begun: false }.run().await
+    Work { ports, store, handle: None, place, order }.run().await
 }
 
 async fn with_a_controller(

@@ -139,14 +139,14 @@ impl RollbackReport {
     ) -> Self {
         let report = Self {
             dry_run: true,
-            unseen_restarts: plan.unseen_restarts().iter().map(|id| id.0).collect(),
+            unseen_restarts: plan.unseen_restarts.iter().map(|id| id.0).collect(),
             rolled_back: matches!(plan.stage, GiveBackStage::GivenBack),
             epoch: now.epoch.map(|epoch| epoch.0),
             elected: now.elected_broker().map(|id| id.0),
             ..Self::of(place, state, plan)
         };
         let report = report.with_brokers(&now.brokers, assigned);
-        Self { steps: steps(plan, &report), ..report }
+        Self { steps: steps(plan, state, &report), ..report }
     }
 
     pub(crate) fn done(
@@ -167,7 +167,7 @@ impl RollbackReport {
             ..Self::of(place, state, &done.plan)
         };
         let report = report.with_brokers(&done.brokers, assigned);
-        Self { steps: steps(&done.plan, &report), ..report }
+        Self { steps: steps(&done.plan, state, &report), ..report }
     }
 
     pub(crate) fn nothing(place: Where, now: &Governance) -> Self {
@@ -181,12 +181,6 @@ impl RollbackReport {
             ..Self::default()
         };
         report.with_brokers(&now.brokers, &BTreeMap::new())
-    }
-
-    /// Whether dual-write must be paused before this plan.
-    pub(crate) fn must_drain(&self) -> bool {
-        let held = [GiveBackStage::Migrating, GiveBackStage::ControllerLeft].map(GiveBackStage::name);
-        held.contains(&self.stage.as_str())
     }
 
     /// The report as lines for a terminal.
@@ -260,10 +254,10 @@ fn list(ids: &[i32]) -> String {
     ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-fn steps(plan: &GiveBackPlan, report: &RollbackReport) -> Vec<RollbackStep> {
+fn steps(plan: &GiveBackPlan, state: ZkMigrationState, report: &RollbackReport) -> Vec<RollbackStep> {
     let step = |step: String, before: String, after: String| RollbackStep { step, before, after };
     let mut steps = Vec::new();
-    if report.must_drain() {
+    if plan.must_drain(state) {
         steps.push(step(
             "pause dual-write between two batches".to_owned(),
             plan.unfinished.clone().unwrap_or_else(|| "DUAL_WRITE, or on the way there".to_owned()),

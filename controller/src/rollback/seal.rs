@@ -14,7 +14,7 @@ use base64::engine::general_purpose::STANDARD;
 use chrono::DateTime;
 use kafka_config::private_file::write_private;
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::give_back::{GiveBackPlan, KeptEntry, RollbackKeeper};
+use metadata_core::give_back::{GiveBackPlan, KeptEntry, RollbackKeeper, RollbackProgress};
 use metadata_core::id::TimestampMs;
 use serde::{Deserialize, Serialize};
 
@@ -232,8 +232,12 @@ impl SealKeeper {
 
 #[async_trait]
 impl RollbackKeeper for SealKeeper {
-    async fn is_sealed(&self) -> Result<bool> {
-        Ok(self.present()?.is_some_and(|seal| seal.is_done()))
+    async fn progress(&self) -> Result<RollbackProgress> {
+        Ok(match self.present()? {
+            None => RollbackProgress::NotBegun,
+            Some(seal) if seal.is_done() => RollbackProgress::Sealed,
+            Some(_) => RollbackProgress::Begun,
+        })
     }
 
     async fn begin(&self, plan: &GiveBackPlan) -> Result<()> {
@@ -291,6 +295,7 @@ mod tests {
             unfinished: None,
             position: None,
             partitions: PartitionsSeen::default(),
+            unseen_restarts: Vec::new(),
             marked_for_deletion: Vec::new(),
         }
     }
@@ -301,7 +306,7 @@ mod tests {
         let keeper = SealKeeper::new(dir.path());
         Seal::check(dir.path(), false).unwrap();
         keeper.begin(&plan(b"{\"a\":1}")).await.unwrap();
-        assert!(!keeper.is_sealed().await.unwrap());
+        assert_eq!(keeper.progress().await.unwrap(), RollbackProgress::Begun);
         let begun = Seal::check(dir.path(), false).unwrap_err();
         Seal::check(dir.path(), true).unwrap();
         assert_eq!(begun.exit(), Exit::Blocked);
@@ -309,7 +314,7 @@ mod tests {
         // An attempt whose answer was lost is repeated.
         keeper.begin(&plan(&[0xff, 0])).await.unwrap();
         keeper.seal(&plan(b"")).await.unwrap();
-        assert!(keeper.is_sealed().await.unwrap());
+        assert_eq!(keeper.progress().await.unwrap(), RollbackProgress::Sealed);
         let seal = Seal::read(dir.path()).unwrap().unwrap();
         assert_eq!((seal.raised_to, seal.kept.len()), (Some(8), 2));
         let (first, second) = (&seal.kept[0].znodes[0], &seal.kept[1].znodes[0]);

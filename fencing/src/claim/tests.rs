@@ -99,15 +99,13 @@ fn a_controller_is_replaced_kept_or_obeyed_by_its_epoch() {
 }
 
 #[test]
-fn before_the_copy_a_kraft_controller_without_our_marker_is_of_another_log() {
-    for (holder, epoch) in [(3001, 5), (3001, 6), (3000, 6), (1, 9)] {
+fn before_the_copy_no_kraft_controller_is_replaced_without_its_marker() {
+    for (holder, epoch) in [(3001, 4), (3000, 4), (3000, 5), (3001, 5), (3001, 6), (3000, 6), (1, 9)] {
         let refusal = decide(facts(controller(holder, Some(epoch)), None), &Expected::Nothing).unwrap_err();
         let expected =
-            ClaimRefusal::ForeignController { holder: NodeId(holder), holder_epoch: KRaftLeaderEpoch(epoch) };
+            ClaimRefusal::ControllerWithoutMarker { holder: NodeId(holder), holder_epoch: KRaftLeaderEpoch(epoch) };
         assert_eq!((refusal.kind(), refusal), (ErrorKind::Invalid, expected));
     }
-    // An older one gives way, as always.
-    assert_eq!(kind(decide(facts(controller(3001, Some(4)), None), &Expected::Nothing)), Ok(AfterClaim::Copy));
 }
 
 #[test]

@@ -426,6 +426,7 @@ impl Actor {
                 notify,
                 projection: self.claimant.settings.projection_version(),
                 restored: self.is_restored(),
+                recreated: self.chain().is_some_and(|chain| chain.recreated),
             }),
         }
     }

@@ -271,6 +271,7 @@ fn claimed_marker(
             notify: resumed.is_some_and(|chain| chain.notify),
             projection: claimant.settings.projection_version(),
             restored,
+            recreated: chain.map_or(plan.next != AfterClaim::Copy, |chain| chain.recreated),
         }),
     }
 }

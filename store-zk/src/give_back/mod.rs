@@ -7,6 +7,7 @@
 //! version and fails the multi.
 
 mod partitions;
+mod restarts;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,10 +18,11 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::give_back::{
     ControllerRole, GiveBackPlan, GiveBackStage, Governance, KeptEntry, OwnLog, PartitionsSeen,
 };
-use metadata_core::id::{NodeId, ZkControllerEpoch};
+use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
 
 use self::partitions::look_at_partitions;
+use self::restarts::{list_brokers, read_registrations};
 use crate::chain::claim::{Observed, observe, read_decisive};
 use crate::client::{NodeData, ZkCode, ZkError, ZkOp, ZkSession};
 use crate::error::zk_error;
@@ -80,6 +82,13 @@ impl ObservedZnodes {
         })
     }
 
+    /// The transaction that created the marker; `None` unless that was the first claim.
+    fn first_claim(&self) -> Option<i64> {
+        let (marker, _) = self.observed.marker.as_ref()?;
+        let is_recreated = marker.chain.as_ref().is_some_and(|chain| chain.recreated);
+        self.raw.get(path::MIGRATION).filter(|_| !is_recreated).map(|znode| znode.stat.czxid)
+    }
+
     fn plan(&self, decision: GiveBackDecision, partitions: PartitionsSeen) -> GiveBackPlan {
         let GiveBackDecision { stage, raise, delete_controller, delete_marker, unfinished } = decision;
         let marker = delete_marker.and_then(|_| self.kept(path::MIGRATION));
@@ -94,6 +103,7 @@ impl ObservedZnodes {
             unfinished,
             position: self.observed.marker.as_ref().map(|(marker, _)| marker.position),
             partitions,
+            unseen_restarts: Vec::new(),
             marked_for_deletion: Vec::new(),
         }
     }
@@ -131,8 +141,9 @@ impl ControllerRole for ZkStore {
         let session = self.session().await?;
         // The states come first: while we hold the role only we write them, so the plan describes what will be stored.
         session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the rollback", error))?;
-        let partitions = look_at_partitions(&self.reader().await?, image).await?;
-        let marked_for_deletion = self.reader().await?.children(path::PENDING_DELETIONS).await?;
+        let reader = self.reader().await?;
+        let (partitions, isrs) = look_at_partitions(&reader, image).await?;
+        let marked_for_deletion = reader.children(path::PENDING_DELETIONS).await?;
         let found = find(&session).await?;
         let (quorum, voters) = (self.options().quorum.identity(), self.options().quorum.voters());
         let facts = found.observed.judged();
@@ -141,7 +152,13 @@ impl ControllerRole for ZkStore {
             let message = format!("{RESTORED}. After a rollback its old settings would apply for good");
             return Err(Error::not_applied(ErrorKind::Invalid, message));
         }
-        Ok(GiveBackPlan { marked_for_deletion, ..found.plan(decision, partitions) })
+        let unseen_restarts = match decision.delete_controller {
+            // The brokers come last, because one may return while the states are read.
+            Some(_) => isrs.unseen_restarts(&read_registrations(&reader).await?, found.first_claim()),
+            // Nothing keeps the brokers from electing a controller, so a refusal would protect nothing.
+            None => Vec::new(),
+        };
+        Ok(GiveBackPlan { unseen_restarts, marked_for_deletion, ..found.plan(decision, partitions) })
     }
 
     async fn give_back(&self, plan: &GiveBackPlan) -> Result<()> {
@@ -162,19 +179,19 @@ impl ControllerRole for ZkStore {
         let session = self.session().await?;
         session.sync(path::CONTROLLER).await.map_err(|error| zk_error("sync before looking who governs", error))?;
         let Observed { controller_epoch, controller, marker, .. } = observe(&session).await?;
-        let names = self.reader().await?.children(path::BROKER_IDS).await?;
         Ok(Governance {
             controller: controller.map(|it| (it.id, it.kraft_epoch)),
             epoch: controller_epoch.map(|it| it.epoch),
             marker: marker.is_some(),
-            brokers: names.iter().filter_map(|name| name.parse().ok()).map(NodeId).collect(),
+            brokers: list_brokers(&self.reader().await?).await?,
         })
     }
 
     async fn partition_epoch_max(&self) -> Result<Option<ZkControllerEpoch>> {
         let session = self.session().await?;
         session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the look at partitions", error))?;
-        Ok(look_at_partitions(&self.reader().await?, &MetadataImage::empty()).await?.epoch_max)
+        let (partitions, _) = look_at_partitions(&self.reader().await?, &MetadataImage::empty()).await?;
+        Ok(partitions.epoch_max)
     }
 }
 
@@ -208,6 +225,7 @@ mod tests {
             unfinished: None,
             position: None,
             partitions: PartitionsSeen::default(),
+            unseen_restarts: Vec::new(),
             marked_for_deletion: Vec::new(),
         };
         let deletions = [ZkOp::delete("/migration", ZkVersion(33)), ZkOp::delete("/controller", ZkVersion(0))].to_vec();

@@ -46,6 +46,9 @@ pub struct ChainState {
     pub projection: u32,
     /// Whether ZooKeeper was found to have gone back in time, and its settings have not been repaired since.
     pub restored: bool,
+    /// Whether a claim has found the marker deleted or emptied, so that the znode's age no longer shows since when the brokers
+    /// have had no controller of their own.
+    pub recreated: bool,
 }
 
 impl Marker {
@@ -149,6 +152,7 @@ impl ChainState {
             notify: json.bool("notify")?,
             projection: count(json, "projection")?,
             restored: json.has("restored") && json.bool("restored")?,
+            recreated: json.has("recreated") && json.bool("recreated")?,
         }))
     }
 
@@ -172,6 +176,7 @@ impl ChainState {
             None => json.null("batch_end"),
         };
         let json = if self.restored { json.bool("restored", true) } else { json };
+        let json = if self.recreated { json.bool("recreated", true) } else { json };
         json.int("next_op", self.next_op).bool("notify", self.notify).int("projection", self.projection)
     }
 }
@@ -259,7 +264,7 @@ mod tests {
             batch_end in proptest::option::of(0..i64::MAX),
             next_op: u32,
             notify: bool,
-            (running, restored) in any::<(bool, bool)>(),
+            (running, restored, recreated) in any::<(bool, bool, bool)>(),
             projection: u32,
             version: i32,
             began: Option<i64>,
@@ -279,6 +284,7 @@ mod tests {
                     notify,
                     projection,
                     restored,
+                    recreated,
                 }),
             };
             prop_assert_eq!(Marker::decode(Some(&marker.encode())), Ok(marker));

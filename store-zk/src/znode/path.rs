@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::fmt;
 
-use metadata_core::id::PartitionId;
+use metadata_core::id::{NodeId, PartitionId};
 
 use super::acl::{PatternType, ResourceType};
 
@@ -101,6 +101,11 @@ pub const ROOTS: [&str; 17] = [
 /// `/brokers/topics/T`.
 pub fn topic(topic: &str) -> String {
     format!("{TOPICS}/{topic}")
+}
+
+/// `/brokers/ids/N`.
+pub fn broker(id: NodeId) -> String {
+    format!("{BROKER_IDS}/{id}")
 }
 
 /// `/brokers/topics/T/partitions`.

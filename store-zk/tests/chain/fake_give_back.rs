@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use metadata_core::error::{ErrorKind, Outcome};
 use metadata_core::give_back::{ControllerRole, GiveBackPlan, GiveBackStage, OwnLog};
-use metadata_core::id::{KRaftLeaderEpoch, Position, ZkControllerEpoch};
+use metadata_core::id::{KRaftLeaderEpoch, NodeId, Position, ZkControllerEpoch};
 use metadata_core::leadership::Expected;
 use metadata_core::record::ZkMigrationState;
 use metadata_core::store::MetadataStore;
 use store_zk::ZkStore;
 use store_zk::client::{CreateMode, ZkAcl, ZkConnector, ZkOp, ZkSession};
 use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::znode::partition::PartitionState;
+use store_zk::znode::path;
 
 use crate::fake_ahead::create;
 use crate::fake_faults::{cluster, kill_after};
@@ -264,6 +266,60 @@ async fn an_empty_marker_keeps_nobody_from_going_back() {
     assert_eq!(plan.stage, GiveBackStage::ControllerLeft);
     zk_store.give_back(&plan).await.expect("it is given back");
     assert!(!zookeeper.dump().contains_key(CONTROLLER), "our registration is left");
+}
+
+/// A history whose log and ZooKeeper agree, with a broker that shares an ISR.
+async fn told_story() -> (FakeZooKeeper, ZkStore, Story, NodeId) {
+    let (zookeeper, zk_store) = cluster().await;
+    let story = Story::new(36, 20);
+    let mut writer = story.begin(&zk_store, 1).await;
+    story.tell(&mut *writer).await.expect("the story");
+    let states = zookeeper.dump().into_iter().filter(|(path, _)| path.ends_with("/state"));
+    let mut isrs = states.map(|(_, node)| PartitionState::decode(&node.data).expect("a state").isr);
+    let broker = isrs.find(|isr| isr.len() > 1).expect("a shared ISR")[0];
+    (zookeeper, zk_store, story, broker)
+}
+
+#[tokio::test]
+async fn a_restart_is_named_whatever_becomes_of_the_marker() {
+    let (zookeeper, zk_store, story, broker) = told_story().await;
+    let named = async |epoch| plan(&zk_store, &story, epoch, true).await.unseen_restarts;
+    assert_eq!(named(1).await, [], "the broker is down");
+    zookeeper.foreign(vec![create(&path::broker(broker), "{}")]).expect("it registers");
+    assert_eq!(named(1).await, [broker]);
+    zookeeper.foreign(vec![ZkOp::delete(MARKER, None)]).expect("the marker is deleted");
+    assert_eq!(named(1).await, [broker], "without a marker");
+    zookeeper.foreign(vec![create(MARKER, "")]).expect("a tool creates an empty one");
+    assert_eq!(named(1).await, [broker], "with an empty marker");
+    for epoch in [2, 3] {
+        let claimed = zk_store.claim(&leader(epoch), &story.log()).await.expect("a claim");
+        let mut writer = zk_store.writer(claimed).await.expect("a writer");
+        writer.full_sync(story.last()).await.expect("a full sync");
+        assert_eq!(named(epoch).await, [broker], "after the claim in epoch {epoch}");
+    }
+    let deletions = ["/controller/zk2kraft", CONTROLLER].map(|path| ZkOp::delete(path, None));
+    zookeeper.foreign(deletions.into()).expect("deleteall");
+    let _controller = elect(&zookeeper, "9").await;
+    assert_eq!(named(3).await, [], "the brokers have their own controller");
+}
+
+#[tokio::test]
+async fn a_broker_that_returns_while_the_states_are_read_is_named() {
+    let (zookeeper, zk_store, story, broker) = told_story().await;
+    // This opens the session that is then held.
+    assert_eq!(plan(&zk_store, &story, 1, true).await.unseen_restarts, []);
+    let (barriers, sessions) = (zookeeper.multi_count(), zookeeper.sessions());
+    sessions.iter().for_each(|session| zookeeper.hold(*session));
+    let returns_at_the_barrier = async {
+        while zookeeper.multi_count() == barriers {
+            tokio::task::yield_now().await;
+            sessions.iter().for_each(|session| zookeeper.release_some(*session, 1));
+        }
+        zookeeper.foreign(vec![create(&path::broker(broker), "{}")]).expect("it registers");
+        sessions.iter().for_each(|session| zookeeper.release(*session));
+    };
+    let (planned, ()) = tokio::join!(plan(&zk_store, &story, 1, true), returns_at_the_barrier);
+    assert_eq!(planned.unseen_restarts, [broker]);
 }
 
 /// Our controllers ignore such a mark. The next one in ZooKeeper mode doesn't, perhaps weeks later.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use metadata_core::error::Result;
-use metadata_core::give_back::{ControllerRole, GiveBackPlan, Governance, OwnLog, RollbackKeeper};
+use metadata_core::give_back::{ControllerRole, GiveBackPlan, Governance, OwnLog, RollbackKeeper, RollbackProgress};
 use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
 
@@ -44,8 +44,8 @@ impl ControllerRole for FatedRole {
 
 #[async_trait]
 impl RollbackKeeper for FatedKeeper {
-    async fn is_sealed(&self) -> Result<bool> {
-        self.inner.is_sealed().await
+    async fn progress(&self) -> Result<RollbackProgress> {
+        self.inner.progress().await
     }
 
     async fn begin(&self, plan: &GiveBackPlan) -> Result<()> {

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::brokers::{Broker, kill_together};
 use super::client::{Client, topic_name};
 use super::controllers::{Controllers, FIRST_CONTROLLER};
-use super::operator::{CommandOutput, Operator};
+use super::operator::{CommandOutput, Operator, RunningCommand};
 use super::run::Run;
 use super::wait::{REACTION_MAX, STEP_MAX, eventually, until};
 use super::zookeeper::ZooKeeper;
@@ -156,6 +156,17 @@ impl<'a> Cluster<'a> {
         self.wait_until_in_sync().await
     }
 
+    /// Starts `go`, and cuts the controllers off from ZooKeeper at the moment of their claim, before its answer.
+    pub(crate) async fn go_until_claimed(&self) -> Result<RunningCommand<'a>, Failure> {
+        self.run.step("go, and the controller loses ZooKeeper at the moment of its claim");
+        self.controllers.link.proxy.isolate_after_deletion("/controller");
+        let go = self.operator.spawn(&["go"])?;
+        let is_claimed = async || self.zookeeper.controller().await.is_some_and(|id| id >= FIRST_CONTROLLER);
+        until("the role is claimed", is_claimed).await?;
+        self.controllers.link.cut();
+        Ok(go)
+    }
+
     /// Hands the finalized cluster over to Kafka 4, and returns Kafka's controller.
     pub(crate) async fn hand_over(&self) -> Result<KafkaServer, Failure> {
         self.operator.require(&["hand-over", "--to", "4.4"]).await?;
@@ -241,6 +252,17 @@ impl<'a> Cluster<'a> {
         })
         .await?;
         self.wait_until_in_sync().await
+    }
+
+    /// Pauses broker `id` until it has dropped out of the ISR of a topic's first partition, as broker 0 shows it. That takes
+    /// `replica.lag.time.max.ms`. The broker stays paused.
+    pub(crate) async fn pause_until_out_of_sync(&mut self, id: usize, topic: &str) -> Result<(), Failure> {
+        self.brokers[id].signal("STOP")?;
+        // A follower only lags once there is something to fetch.
+        self.client.write(0, topic, 0, 1).await?;
+        let id = self.brokers[id].id;
+        let has_left = async || self.client.partition(0, topic, 0).await.is_ok_and(|it| !it.isr.contains(&id));
+        until(&format!("the ISR lacks broker {id}"), has_left).await
     }
 
     fn any_broker(&self) -> Result<i32, Failure> {

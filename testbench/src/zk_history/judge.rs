@@ -205,6 +205,7 @@ mod tests {
             position: Position { epoch: KRaftLeaderEpoch(epoch), end_offset: Offset(end) },
             chain: Some(ChainState {
                 restored: false,
+                recreated: false,
                 quorum,
                 epoch_zk_version: ZkVersion(zk_version),
                 sync: SyncState::Done,

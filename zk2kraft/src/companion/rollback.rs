@@ -9,7 +9,7 @@ use controller::{
     Compared, LogAtRest, LogOnDisk, RollbackOrder, RollbackReport, Showing, compare, rollback_for_others,
 };
 use metadata_core::error::Result;
-use metadata_core::give_back::{GiveBackPlan, RollbackKeeper};
+use metadata_core::give_back::{GiveBackPlan, RollbackKeeper, RollbackProgress};
 use metadata_core::record::ZkMigrationState;
 use migration::rollback::RollbackPorts;
 
@@ -84,8 +84,8 @@ struct NothingKept;
 
 #[async_trait]
 impl RollbackKeeper for NothingKept {
-    async fn is_sealed(&self) -> Result<bool> {
-        Ok(false)
+    async fn progress(&self) -> Result<RollbackProgress> {
+        Ok(RollbackProgress::NotBegun)
     }
 
     async fn begin(&self, _plan: &GiveBackPlan) -> Result<()> {

@@ -44,12 +44,7 @@ async fn interrupt(run: &Run, interruption: Interruption) -> Result<(), Failure>
     cluster.client.write(0, "orders", 0, 500).await?;
     cluster.start_controllers().await?;
 
-    run.step("go, and the controller loses ZooKeeper at the moment of its claim");
-    cluster.controllers.link.proxy.isolate_after_deletion("/controller");
-    let go = cluster.operator.spawn(&["go"])?;
-    let is_claimed = async || cluster.zookeeper.controller().await.is_some_and(|id| id >= FIRST_CONTROLLER);
-    until("the role is claimed", is_claimed).await?;
-    cluster.controllers.link.cut();
+    let go = cluster.go_until_claimed().await?;
     let is_unfit = eventually(REACTION_MAX, async || matches!(cluster.health().await, Some((503, _)))).await;
     let health = cluster.health().await.unwrap_or_default().1;
     run.check("/health is 503 while the brokers have no controller", is_unfit, health);
@@ -86,6 +81,8 @@ async fn interrupt(run: &Run, interruption: Interruption) -> Result<(), Failure>
     let is_ours = cluster.dual_writes().await;
     run.check("the copy is finished", is_ours, if is_ours { "it is" } else { "the role was given back" });
     cluster.check_works().await?;
+    let after = cluster.client.partition(0, "orders", 0).await.map_err(Failure::failed)?;
+    run.check("the follower has become the leader", after.leader == Some(0), after);
     cluster.check_health().await;
     Ok(())
 }

@@ -72,6 +72,12 @@ const SCENARIOS: &[Scenario] = &[
         run: |run| Box::pin(interrupted_takeover::run_with_lost_answer(run)),
     },
     Scenario { name: "blind-rollback", labels: &["C2"], run: |run| Box::pin(unseen_restart::run_with_rollback(run)) },
+    Scenario { name: "deleted-marker", labels: &["C2"], run: |run| Box::pin(unseen_restart::run_without_marker(run)) },
+    Scenario {
+        name: "kafkas-failover",
+        labels: &["C2"],
+        run: |run| Box::pin(unseen_restart::run_with_kafkas_failover(run)),
+    },
     Scenario { name: "without-go", labels: &["C3"], run: |run| Box::pin(without_go::run(run)) },
     Scenario { name: "deleted-controller", labels: &["C4"], run: |run| Box::pin(deleted_controller::run(run)) },
     Scenario { name: "two-leaders", labels: &["C4"], run: |run| Box::pin(two_leaders::run(run)) },
@@ -169,6 +175,8 @@ mod tests {
             "interrupted-takeover",
             "unanswered-claim",
             "blind-rollback",
+            "deleted-marker",
+            "kafkas-failover",
         ];
         assert_eq!(chosen(&["c2", "failed-disk", "C1"], true), of_c1_and_c2);
         assert_eq!(chosen(&[], true), QUICK);

@@ -19,13 +19,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 
     run.step("the controller loses ZooKeeper, and broker 2 drops out of the ISR");
     cluster.controllers.link.cut();
-    cluster.brokers[2].signal("STOP")?;
-    // A follower only lags once there is something to fetch.
-    cluster.client.write(0, "orders", 0, 1).await?;
-    until("the ISR lacks broker 2", async || {
-        cluster.client.partition(0, "orders", 0).await.is_ok_and(|it| !it.isr.contains(&2))
-    })
-    .await?;
+    cluster.pause_until_out_of_sync(2, "orders").await?;
     cluster.client.write(0, "orders", 0, 200).await?;
 
     run.step("deleteall /controller; broker 2 leads, and after its restart broker 1");

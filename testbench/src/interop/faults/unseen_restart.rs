@@ -4,17 +4,24 @@
 //! messages. ZooKeeper's controller compares the brokers' epochs to notice such a restart (`processBrokerChange`).
 
 use controller::failure::Failure;
+use store_zk::client::ZkOp;
+use store_zk::znode::path;
 
-use crate::harness::{Cluster, Run, Setup, until};
+use crate::harness::{Cluster, CommandOutput, FIRST_CONTROLLER, Run, Setup, until};
 
 /// The broker that loses power.
 const LEADER: usize = 1;
+
+/// How a refusal names that broker.
+const NAMES_THE_RESTART: &str = "restart of these brokers: 1.";
 
 /// Why no controller sees that the broker is gone.
 #[derive(Clone, Copy)]
 enum Blindness {
     CutOffFromZooKeeper,
     Dead,
+    /// This broker is the controller, and is paused.
+    PausedBroker(usize),
 }
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
@@ -37,13 +44,10 @@ pub(super) async fn run_with_rollback(run: &Run) -> Result<(), Failure> {
     cluster.fill_topic("first", &[&[1, 0, 2]], 500).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
-    let zookeeper = cluster.zookeeper.server.address();
-    let rollback = ["rollback", "--zookeeper", &zookeeper];
-    let restart = format!("restart of these brokers: {LEADER}.");
 
     restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
-    let refused = cluster.operator.run(&rollback).await?;
-    let names_both = refused.text.contains(&restart) && refused.text.contains("in KRaft mode (0)");
+    let refused = roll_back(&cluster).await?;
+    let names_both = refused.text.contains(NAMES_THE_RESTART) && refused.text.contains("in KRaft mode (0)");
     run.check(
         "`rollback` names the restart, and the broker in KRaft mode",
         refused.was_refused() && names_both,
@@ -59,19 +63,76 @@ pub(super) async fn run_with_rollback(run: &Run) -> Result<(), Failure> {
     cluster.wait_until_in_sync().await?;
     run.step("the controllers lose ZooKeeper and broker 2 leaves the ISR, so `rollback` has that state to write");
     cluster.controllers.link.cut();
-    cluster.brokers[2].signal("STOP")?;
-    // A follower only lags once there is something to fetch.
-    cluster.client.write(0, "first", 0, 1).await?;
-    let has_left = async || cluster.client.partition(0, "first", 0).await.is_ok_and(|it| !it.isr.contains(&2));
-    until("the ISR lacks broker 2", has_left).await?;
+    cluster.pause_until_out_of_sync(2, "first").await?;
     restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
     cluster.brokers[2].signal("CONT")?;
-    let refused = cluster.operator.run(&rollback).await?;
-    if run.check("the restart alone refuses it too", refused.was_refused() && refused.text.contains(&restart), &refused)
-    {
+    check_refusal_and_advice(run, &mut cluster).await
+}
+
+/// The operator has also deleted `/migration`, as a rollback by hand begins: once before the copy, and once after it.
+pub(super) async fn run_without_marker(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+    let delete_marker = || vec![ZkOp::delete(path::MIGRATION, None)];
+    cluster.fill_topic("first", &[&[1, 0]], 500).await?;
+    cluster.start_controllers().await?;
+    let go = cluster.go_until_claimed().await?;
+    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    go.finish().await?;
+    run.step("delete /migration, and the controller starts again");
+    cluster.zookeeper.write(delete_marker()).await?;
+    cluster.controllers.link.heal();
+    cluster.controllers.launch(&[])?;
+    let has_refused = || cluster.controllers.has_logged(NAMES_THE_RESTART);
+    let is_given_back = async || cluster.zookeeper.controller().await.is_some_and(|id| id < FIRST_CONTROLLER);
+    until("it decides", async || has_refused() || is_given_back().await || cluster.dual_writes().await).await?;
+    if !run.check("it neither copies nor gives the role back", has_refused(), "see its log") {
+        return cluster.check_works().await;
+    }
+    run.step(format_args!("as it advises, broker {LEADER} is killed, and started after the role has gone back"));
+    cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;
+    until("broker 0 is the controller", async || cluster.zookeeper.controller().await == Some(0)).await?;
+    cluster.brokers[LEADER].start().await?;
+    cluster.check_works().await?;
+
+    cluster.controllers.kill();
+    cluster.fill_topic("second", &[&[1, 0]], 500).await?;
+    cluster.take_over().await?;
+    restart_unseen(run, &mut cluster, "second", Blindness::Dead).await?;
+    run.step("delete /migration");
+    cluster.zookeeper.write(delete_marker()).await?;
+    check_refusal_and_advice(run, &mut cluster).await
+}
+
+/// Kafka alone: the brokers' controller is dead, but its session lasts. Its successor takes the brokers as they are. A
+/// rollback ends with the same kind of election, so it can't protect a broker that returns at that very moment either.
+pub(super) async fn run_with_kafkas_failover(run: &Run) -> Result<(), Failure> {
+    const CONTROLLER: usize = 2;
+    let mut cluster = Cluster::prepare(run, Setup::brokers(3)).await?;
+    cluster.brokers[CONTROLLER].start().await?;
+    cluster.brokers[..CONTROLLER].iter_mut().try_for_each(|broker| broker.launch())?;
+    cluster.wait_until_in_sync().await?;
+    cluster.fill_topic("first", &[&[1, 0]], 500).await?;
+    restart_unseen(run, &mut cluster, "first", Blindness::PausedBroker(CONTROLLER)).await?;
+    cluster.brokers[CONTROLLER].kill(&cluster.zookeeper).await?;
+    cluster.brokers[CONTROLLER].start().await?;
+    cluster.wait_until_in_sync().await?;
+    let lost = cluster.client.write_off_losses(0, "first", 0).await?;
+    run.check("Kafka's own failover misses the restart", lost > 0, format_args!("{lost} messages are lost"));
+    Ok(())
+}
+
+async fn roll_back(cluster: &Cluster<'_>) -> Result<CommandOutput, Failure> {
+    cluster.operator.run(&["rollback", "--zookeeper", &cluster.zookeeper.server.address()]).await
+}
+
+async fn check_refusal_and_advice(run: &Run, cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+    let refused = roll_back(cluster).await?;
+    let is_named = refused.was_refused() && refused.text.contains(NAMES_THE_RESTART);
+    if run.check("the restart alone refuses `rollback`", is_named, &refused) {
         run.step(format_args!("as it advises, broker {LEADER} is killed, and started after the rollback"));
         cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;
-        cluster.operator.require(&rollback).await?;
+        let done = roll_back(cluster).await?;
+        run.check("then it succeeds", done.succeeded(), &done);
         cluster.brokers[LEADER].start().await?;
     }
     cluster.check_works().await
@@ -82,6 +143,7 @@ async fn lose_power(run: &Run, cluster: &mut Cluster<'_>, topic: &str, blindness
     match blindness {
         Blindness::Dead => cluster.start_controllers().await?,
         Blindness::CutOffFromZooKeeper => cluster.controllers.link.heal(),
+        Blindness::PausedBroker(id) => cluster.brokers[id].signal("CONT")?,
     }
     until("the controllers write to ZooKeeper again", async || cluster.dual_writes().await).await?;
     cluster.check_works().await?;
@@ -111,6 +173,10 @@ async fn restart_unseen(
         Blindness::CutOffFromZooKeeper => {
             run.step("the controllers lose ZooKeeper");
             cluster.controllers.link.cut();
+        }
+        Blindness::PausedBroker(id) => {
+            run.step(format_args!("broker {id}, the controller, stops answering"));
+            cluster.brokers[id].signal("STOP")?;
         }
     }
     run.step(format_args!("broker {LEADER} loses power and the last 500 messages of {topic}-0, and starts again"));
