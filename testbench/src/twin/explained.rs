@@ -108,6 +108,16 @@ const EXPLANATIONS: &[Explanation] = &[
         },
     },
     Explanation {
+        name: "partitions during a reassignment",
+        period: Period::FromGo,
+        text: "Partitions can be added to a topic that is being reassigned. That used to fail with `REASSIGNMENT_IN_PROGRESS`.",
+        covers: |it, when| {
+            matches!(when.request, Some(Request::AddPartitions { .. }))
+                && it.reference == "REASSIGNMENT_IN_PROGRESS"
+                && (it.migrated == "OK" || is_invalid(&it.migrated))
+        },
+    },
+    Explanation {
         name: "zero or negative quotas",
         period: Period::FromGo,
         text: "A quota of zero or less is refused, unless a broker in ZooKeeper mode gets the request. To lift a quota, delete it.",
@@ -234,6 +244,7 @@ mod tests {
             (Stage::TAKEN_OVER, true, "topic t: answer", ["INVALID_REPLICATION_FACTOR", "OK"], true),
             (Stage::TAKEN_OVER, false, "topic t: answer", ["INVALID_REPLICATION_FACTOR", "OK"], false),
             (Stage::TAKEN_OVER, true, "topic t: answer", ["TOPIC_AUTHORIZATION_FAILED", "OK"], false),
+            (Stage::TAKEN_OVER, true, "topic t: answer", ["REASSIGNMENT_IN_PROGRESS", "OK"], false),
             (Stage::TAKEN_OVER, false, "topic t: answer", ["TOPIC_AUTHORIZATION_FAILED", "INVALID_CONFIG"], false),
             (
                 Stage::Upgraded,
