@@ -241,7 +241,7 @@ pub enum ClaimRefusal {
     },
     /// A KRaft controller holds `/controller`, and no marker shows whose it is or which restarts it has seen.
     #[error(
-        "/controller belongs to KRaft controller {holder} with epoch {holder_epoch}, but there is no /migration: it was \
+        "/controller belongs to KRaft controller {holder} with epoch {holder_epoch}, but /migration is missing or empty: it was \
          deleted, or a controller of another log claimed this ZooKeeper. Stop all controllers. If a broker's machine has \
          been down since that claim, kill the broker, and start it only after the next step. Run `deleteall \
          /controller`, then try again"

@@ -123,6 +123,17 @@ pub struct PartitionsSeen {
     pub named: Vec<String>,
 }
 
+/// A run of a broker that began while the brokers had no controller of their own. After a power cut it may lack messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BrokerRestart {
+    /// The broker.
+    pub id: NodeId,
+    /// The transaction that created its znode in `/brokers/ids`.
+    pub czxid: i64,
+    /// Whether it is still in an ISR that was written before, beside other replicas.
+    pub shares_older_isr: bool,
+}
+
 /// The plan of a rollback, based on one consistent look.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GiveBackPlan {
@@ -142,10 +153,9 @@ pub struct GiveBackPlan {
     pub position: Option<Position>,
     /// The result of the look at the partition states.
     pub partitions: PartitionsSeen,
-    /// Brokers that have registered anew since our first claim, and are still in an ISR from before, beside other
-    /// replicas. After a power cut they may lack messages, and the next controller could not tell. If ZooKeeper no longer
-    /// shows when that claim was, earlier restarts count too. Empty unless the plan removes our `/controller`.
-    pub unseen_restarts: Vec<NodeId>,
+    /// The brokers that have registered in ZooKeeper since our first claim, or all of them if ZooKeeper no longer shows when
+    /// that was. Empty unless the plan removes our `/controller`.
+    pub restarts: Vec<BrokerRestart>,
     /// Topics that a tool has marked for deletion in ZooKeeper. Our controllers ignore that mark; the next one in
     /// ZooKeeper mode deletes them.
     pub marked_for_deletion: Vec<String>,

@@ -34,11 +34,13 @@
 
 #![expect(clippy::disallowed_methods, reason = "a rollback waits for dual-write to pause, and for an election")]
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_registry::watched_czxid;
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
-use metadata_core::give_back::{ControllerRole, GiveBackPlan, OwnLog, RollbackKeeper, RollbackProgress};
+use metadata_core::give_back::{BrokerRestart, ControllerRole, GiveBackPlan, OwnLog, RollbackKeeper, RollbackProgress};
 use metadata_core::id::{NodeId, Position, ZkControllerEpoch};
 use metadata_core::image::{BrokerRegistration, MetadataImage};
 use metadata_core::log::MetadataLog;
@@ -149,12 +151,52 @@ pub fn brokers_in_kraft_mode(image: &MetadataImage, present: &[NodeId]) -> Vec<N
     brokers.map(|(id, _)| id).filter(|id| !present.contains(id)).collect()
 }
 
+/// The restarted brokers that still count as in sync, although no controller is known to have seen their restart.
+///
+/// ZooKeeper alone can't tell, because an ISR that was decided before a restart may be written after it. So a broker that
+/// shares an ISR in the log is named too, unless the log's registration is of its present run:
+///
+/// | the log's registration | is of the present run |
+/// | --- | --- |
+/// | made from a znode | if the znode is the same |
+/// | made by the broker in ZooKeeper mode, and not fenced | if the migration behind `handle` has heard from that run |
+/// | any other, or none | no |
+///
+/// # Errors
+/// Those of [`RollbackKeeper::progress`].
+pub async fn find_unseen_restarts(
+    ports: &RollbackPorts,
+    handle: Option<&MigrationHandle>,
+    plan: &GiveBackPlan,
+) -> Result<Vec<NodeId>> {
+    let image = ports.log.image();
+    // The log was judged when an interrupted rollback began, and nothing has been written since.
+    let has_begun = ports.keeper.progress().await? == RollbackProgress::Begun;
+    let heard = handle.map(|handle| handle.heard_brokers(&image)).unwrap_or_default();
+    let is_unseen = |it: &&BrokerRestart| it.shares_older_isr || !has_begun && is_unseen_by_log(it, &image, &heard);
+    Ok(plan.restarts.iter().filter(is_unseen).map(|it| it.id).collect())
+}
+
+fn is_unseen_by_log(restart: &BrokerRestart, image: &MetadataImage, heard: &BTreeSet<NodeId>) -> bool {
+    let id = restart.id;
+    let is_registered = image.cluster().broker(id).is_some_and(|it| match watched_czxid(it.incarnation_id) {
+        Some(czxid) => czxid == restart.czxid,
+        None => it.is_migrating_zk_broker && !it.fenced && heard.contains(&id),
+    });
+    !is_registered && image.topics().all_partitions().any(|(_, it)| it.isr.len() > 1 && it.isr.contains(&id))
+}
+
 /// Checks that a plan would harm no broker, and writes nothing.
 ///
 /// # Errors
 /// `Unsupported`: a broker runs in KRaft mode, or no controller has seen the restart of one. The error has every reason,
 /// because one option overrides all of them. Those of [`ControllerRole::governance`] and [`RollbackKeeper::progress`].
-pub async fn check_rollback(ports: &RollbackPorts, plan: &GiveBackPlan, options: RollbackOptions) -> Result<()> {
+pub async fn check_rollback(
+    ports: &RollbackPorts,
+    handle: Option<&MigrationHandle>,
+    plan: &GiveBackPlan,
+    options: RollbackOptions,
+) -> Result<()> {
     // A rollback that is already finished is only reported again.
     if options.despite_brokers || !plan.writes() {
         return Ok(());
@@ -176,11 +218,12 @@ pub async fn check_rollback(ports: &RollbackPorts, plan: &GiveBackPlan, options:
         )
     });
     // A controller that is elected takes the brokers as they are, so a restarted one would stay the leader.
-    let restarted = listed(&plan.unseen_restarts).map(|unseen| {
+    let restarted = listed(&find_unseen_restarts(ports, handle, plan).await?).map(|unseen| {
         format!(
-            "no controller has seen the restart of these brokers: {unseen}. They still count as in sync, so if one has \
-             lost power, the other replicas would drop what it has lost. Kill each one whose machine was down, and start \
-             it only after the rollback; if only others are named then, add --despite-brokers"
+            "no controller is known to have seen the restart of these brokers: {unseen}. They still count as in sync, so if \
+             one has lost power, the other replicas would drop what it has lost. If the controllers have only just come \
+             back, try again in ten seconds. Otherwise kill each broker whose machine was down, and start it only after the \
+             rollback; if only others are named then, add --despite-brokers"
         )
     });
     let reasons: Vec<_> = restarted.into_iter().chain(in_kraft_mode).collect();
@@ -204,7 +247,7 @@ pub async fn roll_back(
     let before = ports.log.image().zk_migration_state();
     if let Some(handle) = handle.filter(|_| before != ZkMigrationState::Migration) {
         // A rollback that will be refused must not stop anything.
-        check_rollback(ports, &plan_rollback(ports).await?, options).await?;
+        check_rollback(ports, Some(handle), &plan_rollback(ports).await?, options).await?;
         stop(handle).await;
         ports.log.end().await?;
     }
@@ -333,13 +376,13 @@ async fn drained_plan(
     image: &MetadataImage,
 ) -> Result<(Option<Held>, GiveBackPlan)> {
     let found = plan(ports, image, None).await?;
-    check_rollback(ports, &found, options).await?;
+    check_rollback(ports, handle, &found, options).await?;
     let Some(handle) = handle.filter(|_| found.must_drain(image.zk_migration_state())) else {
         return Ok((None, found));
     };
     let held = hold(ports, handle, options.drain_max).await?;
     let planned = plan(ports, &held.image, Some(held.image.position())).await?;
-    check_rollback(ports, &planned, options).await?;
+    check_rollback(ports, Some(handle), &planned, options).await?;
     Ok((Some(held), planned))
 }
 

@@ -211,7 +211,7 @@ impl ControllerRole for Role {
             unfinished: None,
             position: None,
             partitions: PartitionsSeen::default(),
-            unseen_restarts: Vec::new(),
+            restarts: Vec::new(),
             marked_for_deletion: Vec::new(),
         })
     }

@@ -6,17 +6,19 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use broker_registry::watched_incarnation;
 use metadata_core::contract::MemLog;
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::give_back::{
-    ControllerRole, GiveBackPlan, GiveBackStage, Governance, OwnLog, PartitionsSeen, RaisedEpoch, RollbackKeeper,
-    RollbackProgress,
+    BrokerRestart, ControllerRole, GiveBackPlan, GiveBackStage, Governance, OwnLog, PartitionsSeen, RaisedEpoch,
+    RollbackKeeper, RollbackProgress,
 };
-use metadata_core::id::{NodeId, ZkControllerEpoch, ZkVersion};
+use metadata_core::id::{IncarnationId, NodeId, TopicId, ZkControllerEpoch, ZkVersion};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::{Append, MetadataLog as _};
-use metadata_core::record::{RegisterBrokerRecord, VersionedRecord};
+use metadata_core::record::{PartitionRecord, RegisterBrokerRecord, TopicRecord, VersionedRecord};
 use metadata_core::store::Txn;
+use metadata_core::uuid::Uuid;
 use migration::rollback::{RollbackOptions, RollbackPorts, roll_back};
 
 /// The result of one attempt to write.
@@ -43,8 +45,7 @@ struct Script {
     /// How many plans find ZooKeeper ahead of the log, while this log grows or does not.
     ahead: Mutex<u32>,
     growing: Option<MemLog>,
-    /// Brokers whose restart no partition state reflects.
-    restarted: Vec<NodeId>,
+    restarts: Vec<BrokerRestart>,
 }
 
 impl Script {
@@ -87,7 +88,7 @@ impl ControllerRole for Script {
             unfinished: None,
             position: None,
             partitions: PartitionsSeen::default(),
-            unseen_restarts: self.restarted.clone(),
+            restarts: self.restarts.clone(),
             marked_for_deletion: Vec::new(),
         })
     }
@@ -257,7 +258,8 @@ async fn no_broker_in_kraft_mode_is_left_behind() {
 #[tokio::test(start_paused = true)]
 async fn a_restart_that_no_controller_has_seen_keeps_the_role_from_going_back() {
     for (despite_brokers, has_begun) in [(false, false), (false, true), (true, false)] {
-        let script = Arc::new(Script { restarted: vec![NodeId(2)], ..Script::default() });
+        let restart = BrokerRestart { id: NodeId(2), czxid: 50, shares_older_isr: true };
+        let script = Arc::new(Script { restarts: vec![restart], ..Script::default() });
         if has_begun {
             script.tell("begin");
         }
@@ -266,6 +268,52 @@ async fn a_restart_that_no_controller_has_seen_keeps_the_role_from_going_back() 
         let refusal = done.err().map(|error| (error.kind(), error.to_string().contains("these brokers: 2.")));
         assert_eq!(refusal, (!despite_brokers).then_some((ErrorKind::Unsupported, true)));
         assert_eq!(script.told() == before, !despite_brokers);
+    }
+}
+
+/// Broker 2 has registered in transaction 50. ZooKeeper has no older ISR of it, but the log may be ahead of ZooKeeper.
+#[tokio::test(start_paused = true)]
+async fn a_restart_is_also_unseen_if_the_log_has_an_isr_of_another_run() {
+    const TOPIC: TopicId = TopicId(Uuid::from_bytes([7; 16]));
+    let watched = |czxid| RegisterBrokerRecord {
+        broker_id: NodeId(2),
+        incarnation_id: watched_incarnation(czxid),
+        is_migrating_zk_broker: true,
+        fenced: false,
+        ..Default::default()
+    };
+    let by_itself = RegisterBrokerRecord { incarnation_id: IncarnationId(TOPIC.0), ..watched(0) };
+    let in_kraft_mode = RegisterBrokerRecord { is_migrating_zk_broker: false, ..by_itself.clone() };
+    for (what, registered, isr, has_begun, is_named) in [
+        ("the log has this run", watched(50), &[2, 1][..], false, false),
+        ("it has the previous run", watched(10), &[2, 1], false, true),
+        ("which is the only member", watched(10), &[2], false, false),
+        ("which has left the ISR", watched(10), &[1, 3], false, false),
+        ("it has a run in KRaft mode", in_kraft_mode, &[2, 1], false, true),
+        ("it has no run", RegisterBrokerRecord { broker_id: NodeId(1), ..watched(50) }, &[2, 1], false, true),
+        ("no controller can ask which run it has", by_itself.clone(), &[2, 1], false, true),
+        ("one did when the rollback began", by_itself, &[2, 1], true, false),
+    ] {
+        let isr: Vec<_> = isr.iter().copied().map(NodeId).collect();
+        let partition = PartitionRecord { topic_id: TOPIC, replicas: isr.clone(), isr, ..Default::default() };
+        let topic = TopicRecord { name: "orders".into(), topic_id: TOPIC, ..Default::default() };
+        let records = vec![
+            VersionedRecord::new(registered, 2),
+            VersionedRecord::new(topic, 0),
+            VersionedRecord::new(partition, 0),
+        ];
+        let log = MemLog::new();
+        let epoch = log.elect(NodeId(3000)).epoch;
+        let expected = Some(log.end().await.unwrap().end_offset);
+        log.append(Append { epoch, expected, txn: Txn::None, records }).await.unwrap();
+        let restart = BrokerRestart { id: NodeId(2), czxid: 50, shares_older_isr: false };
+        let script = Arc::new(Script { restarts: vec![restart], ..Script::default() });
+        if has_begun {
+            script.tell("begin");
+        }
+        let done = roll_back(&RollbackPorts { log: Arc::new(log), ..ports(&script) }, None, options()).await;
+        let refusal = done.err().map(|error| error.to_string().contains("these brokers: 2."));
+        assert_eq!(refusal, is_named.then_some(true), "{what}");
     }
 }
 

@@ -19,7 +19,8 @@ use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
 use migration::rollback::{
-    RollbackOptions, RollbackPorts, brokers_in_kraft_mode, check_rollback, plan_rollback, roll_back,
+    RollbackOptions, RollbackPorts, brokers_in_kraft_mode, check_rollback, find_unseen_restarts, plan_rollback,
+    roll_back,
 };
 use store_kraft::{KraftLog, QuorumLog, QuorumSeal};
 use store_zk::ZkStore;
@@ -102,7 +103,7 @@ impl Work {
             && let Some(plan) = self.plan_that_needs_a_controller().await?
         {
             // Now, because the partition states that the controller writes would look newer than a restart.
-            return check_rollback(&self.ports, &plan, self.options()).await.map(|()| None).map_err(refused);
+            return check_rollback(&self.ports, None, &plan, self.options()).await.map(|()| None).map_err(refused);
         }
         self.run().await.map(Some)
     }
@@ -116,7 +117,9 @@ impl Work {
             let governance = self.ports.role.governance().await.map_err(refused)?;
             let report = RollbackReport::planned(self.place, state, &plan, &governance, &brokers);
             let in_kraft_mode = brokers_in_kraft_mode(&self.ports.log.image(), &governance.brokers);
-            return Ok(report.with_brokers_in_kraft_mode(&in_kraft_mode));
+            let unseen = find_unseen_restarts(&self.ports, self.handle.as_ref(), &plan).await.map_err(refused)?;
+            let unseen_restarts = unseen.iter().map(|id| id.0).collect();
+            return Ok(RollbackReport { unseen_restarts, ..report.with_brokers_in_kraft_mode(&in_kraft_mode) });
         }
         let done = roll_back(&self.ports, self.handle.as_ref(), self.options()).await.map_err(refused)?;
         Ok(RollbackReport::done(self.place, state, &done, &brokers))

@@ -139,7 +139,6 @@ impl RollbackReport {
     ) -> Self {
         let report = Self {
             dry_run: true,
-            unseen_restarts: plan.unseen_restarts.iter().map(|id| id.0).collect(),
             rolled_back: matches!(plan.stage, GiveBackStage::GivenBack),
             epoch: now.epoch.map(|epoch| epoch.0),
             elected: now.elected_broker().map(|id| id.0),
@@ -218,7 +217,7 @@ impl RollbackReport {
         }
         if !self.unseen_restarts.is_empty() {
             lines.push(format!(
-                "refused for now: no controller has seen the restart of brokers {}; kill each one whose machine was down, and start it only after the rollback",
+                "refused for now: no controller is known to have seen the restart of brokers {}; kill each one whose machine was down, and start it only after the rollback",
                 list(&self.unseen_restarts)
             ));
         }

@@ -295,7 +295,7 @@ mod tests {
             unfinished: None,
             position: None,
             partitions: PartitionsSeen::default(),
-            unseen_restarts: Vec::new(),
+            restarts: Vec::new(),
             marked_for_deletion: Vec::new(),
         }
     }

@@ -299,6 +299,11 @@ impl MigrationHandle {
         self.registry.brokers_where(image, broker_registry::is_unheard)
     }
 
+    /// The brokers whose run in `image` has a session with this leader ([`broker_registry::is_heard`]).
+    pub(crate) fn heard_brokers(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
+        self.registry.brokers_where(image, broker_registry::is_heard)
+    }
+
     /// `None` if this controller does not lead.
     fn on_sessions<T>(&self, change: impl FnOnce(&mut BrokerSessions, Surroundings<'_>) -> T) -> Option<T> {
         let (image, settings) = (self.log.image(), self.registry.settings());

@@ -103,7 +103,7 @@ impl ObservedZnodes {
             unfinished,
             position: self.observed.marker.as_ref().map(|(marker, _)| marker.position),
             partitions,
-            unseen_restarts: Vec::new(),
+            restarts: Vec::new(),
             marked_for_deletion: Vec::new(),
         }
     }
@@ -152,13 +152,13 @@ impl ControllerRole for ZkStore {
             let message = format!("{RESTORED}. After a rollback its old settings would apply for good");
             return Err(Error::not_applied(ErrorKind::Invalid, message));
         }
-        let unseen_restarts = match decision.delete_controller {
+        let restarts = match decision.delete_controller {
             // The brokers come last, because one may return while the states are read.
-            Some(_) => isrs.unseen_restarts(&read_registrations(&reader).await?, found.first_claim()),
+            Some(_) => isrs.restarts(&read_registrations(&reader).await?, found.first_claim()),
             // Nothing keeps the brokers from electing a controller, so a refusal would protect nothing.
             None => Vec::new(),
         };
-        Ok(GiveBackPlan { unseen_restarts, marked_for_deletion, ..found.plan(decision, partitions) })
+        Ok(GiveBackPlan { restarts, marked_for_deletion, ..found.plan(decision, partitions) })
     }
 
     async fn give_back(&self, plan: &GiveBackPlan) -> Result<()> {
@@ -225,7 +225,7 @@ mod tests {
             unfinished: None,
             position: None,
             partitions: PartitionsSeen::default(),
-            unseen_restarts: Vec::new(),
+            restarts: Vec::new(),
             marked_for_deletion: Vec::new(),
         };
         let deletions = [ZkOp::delete("/migration", ZkVersion(33)), ZkOp::delete("/controller", ZkVersion(0))].to_vec();

@@ -1,8 +1,9 @@
-//! Finds restarts of brokers that no partition state reflects, by comparing ZooKeeper's transaction ids.
+//! Finds the restarts of brokers, and those that no partition state reflects, by comparing ZooKeeper's transaction ids.
 
 use std::collections::BTreeMap;
 
 use metadata_core::error::Result;
+use metadata_core::give_back::BrokerRestart;
 use metadata_core::id::NodeId;
 
 use crate::read::BulkReader;
@@ -22,13 +23,16 @@ impl SharedIsrs {
         }
     }
 
-    /// The brokers whose registration is newer than one of their ISRs. Restarts before the first claim were the concern of
-    /// the brokers' own controller, but if that transaction is unknown, all of them count.
-    pub(super) fn unseen_restarts(&self, registered: &BTreeMap<NodeId, i64>, first_claim: Option<i64>) -> Vec<NodeId> {
-        let is_unseen = |id, began: i64| {
-            self.0.get(id).is_some_and(|written| began > *written) && first_claim.is_none_or(|claim| began > claim)
+    /// The brokers that have registered since the first claim. Earlier restarts were the concern of the brokers' own
+    /// controller, but if that transaction is unknown, all of them count.
+    pub(super) fn restarts(&self, registered: &BTreeMap<NodeId, i64>, first_claim: Option<i64>) -> Vec<BrokerRestart> {
+        let since_claim = registered.iter().filter(|(_, czxid)| first_claim.is_none_or(|claim| **czxid > claim));
+        let restart = |(&id, &czxid)| BrokerRestart {
+            id,
+            czxid,
+            shares_older_isr: self.0.get(&id).is_some_and(|written| *written < czxid),
         };
-        registered.iter().filter(|(id, began)| is_unseen(*id, **began)).map(|(id, _)| *id).collect()
+        since_claim.map(restart).collect()
     }
 }
 
@@ -71,8 +75,8 @@ mod tests {
             for (isr, transaction) in written {
                 isrs.add(&isr.iter().copied().map(NodeId).collect::<Vec<_>>(), *transaction);
             }
-            let found = isrs.unseen_restarts(&registered, first_claim);
-            assert!(found.iter().map(|id| &id.0).eq(expected), "{what}: {found:?}");
+            let found = isrs.restarts(&registered, first_claim);
+            assert!(found.iter().filter(|it| it.shares_older_isr).map(|it| &it.id.0).eq(expected), "{what}: {found:?}");
         }
     }
 }

@@ -280,10 +280,14 @@ async fn told_story() -> (FakeZooKeeper, ZkStore, Story, NodeId) {
     (zookeeper, zk_store, story, broker)
 }
 
+fn named(plan: &GiveBackPlan) -> Vec<NodeId> {
+    plan.restarts.iter().filter(|it| it.shares_older_isr).map(|it| it.id).collect()
+}
+
 #[tokio::test]
 async fn a_restart_is_named_whatever_becomes_of_the_marker() {
     let (zookeeper, zk_store, story, broker) = told_story().await;
-    let named = async |epoch| plan(&zk_store, &story, epoch, true).await.unseen_restarts;
+    let named = async |epoch| named(&plan(&zk_store, &story, epoch, true).await);
     assert_eq!(named(1).await, [], "the broker is down");
     zookeeper.foreign(vec![create(&path::broker(broker), "{}")]).expect("it registers");
     assert_eq!(named(1).await, [broker]);
@@ -307,7 +311,7 @@ async fn a_restart_is_named_whatever_becomes_of_the_marker() {
 async fn a_broker_that_returns_while_the_states_are_read_is_named() {
     let (zookeeper, zk_store, story, broker) = told_story().await;
     // This opens the session that is then held.
-    assert_eq!(plan(&zk_store, &story, 1, true).await.unseen_restarts, []);
+    assert_eq!(plan(&zk_store, &story, 1, true).await.restarts, []);
     let (barriers, sessions) = (zookeeper.multi_count(), zookeeper.sessions());
     sessions.iter().for_each(|session| zookeeper.hold(*session));
     let returns_at_the_barrier = async {
@@ -319,7 +323,7 @@ async fn a_broker_that_returns_while_the_states_are_read_is_named() {
         sessions.iter().for_each(|session| zookeeper.release(*session));
     };
     let (planned, ()) = tokio::join!(plan(&zk_store, &story, 1, true), returns_at_the_barrier);
-    assert_eq!(planned.unseen_restarts, [broker]);
+    assert_eq!(named(&planned), [broker]);
 }
 
 /// Our controllers ignore such a mark. The next one in ZooKeeper mode doesn't, perhaps weeks later.

@@ -72,6 +72,7 @@ const SCENARIOS: &[Scenario] = &[
         run: |run| Box::pin(interrupted_takeover::run_with_lost_answer(run)),
     },
     Scenario { name: "blind-rollback", labels: &["C2"], run: |run| Box::pin(unseen_restart::run_with_rollback(run)) },
+    Scenario { name: "lagging-rollback", labels: &["C2"], run: |run| Box::pin(unseen_restart::run_with_backlog(run)) },
     Scenario { name: "deleted-marker", labels: &["C2"], run: |run| Box::pin(unseen_restart::run_without_marker(run)) },
     Scenario {
         name: "kafkas-failover",
@@ -175,6 +176,7 @@ mod tests {
             "interrupted-takeover",
             "unanswered-claim",
             "blind-rollback",
+            "lagging-rollback",
             "deleted-marker",
             "kafkas-failover",
         ];

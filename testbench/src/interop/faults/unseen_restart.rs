@@ -4,6 +4,8 @@
 //! messages. ZooKeeper's controller compares the brokers' epochs to notice such a restart (`processBrokerChange`).
 
 use controller::failure::Failure;
+use metadata_core::id::PartitionId;
+use serde_json::json;
 use store_zk::client::ZkOp;
 use store_zk::znode::path;
 
@@ -66,6 +68,23 @@ pub(super) async fn run_with_rollback(run: &Run) -> Result<(), Failure> {
     cluster.pause_until_out_of_sync(2, "first").await?;
     restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
     cluster.brokers[2].signal("CONT")?;
+    check_refusal_and_advice(run, &mut cluster).await
+}
+
+/// The same, where the log has an ISR that ZooKeeper lacks. If the rollback writes it, it looks newer than the restart.
+pub(super) async fn run_with_backlog(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
+    cluster.fill_topic("first", &[&[1, 2]], 500).await?;
+    cluster.take_over().await?;
+    cluster.pause_until_out_of_sync(2, "first").await?;
+    let state = path::partition_state("first", PartitionId(0));
+    let is_alone = async || matches!(cluster.zookeeper.get(&state).await, Ok(Some(it)) if it["isr"] == json!([LEADER]));
+    until("ZooKeeper has that ISR", is_alone).await?;
+    run.step("the controllers lose ZooKeeper, and broker 2 returns to the ISR");
+    cluster.controllers.link.cut();
+    cluster.brokers[2].signal("CONT")?;
+    cluster.wait_until_in_sync().await?;
+    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
     check_refusal_and_advice(run, &mut cluster).await
 }
 
