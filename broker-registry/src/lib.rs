@@ -31,8 +31,8 @@ pub use departure::Departure;
 pub use facts::{BrokerFacts, BrokerMode, Known, RegisteredAs};
 pub use incarnation::{watched_czxid, watched_incarnation};
 pub use plan::{
-    ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, Registrations, has_run_ended, is_heard,
-    is_unheard, records, registrations,
+    ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, Registrations, has_run_ended, is_unheard,
+    records, registrations,
 };
 pub use presence::{Presence, PresenceChange};
 pub use readiness::{Assessment, BrokerStanding, ProbeResult, Readiness, Service, assess};

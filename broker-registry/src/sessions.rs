@@ -1,7 +1,8 @@
 //! The sessions of brokers with the active controller, driven by events from the embedding controller.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use metadata_core::brokers::BrokerIncarnation;
 use metadata_core::id::{BrokerEpoch, DirectoryId, NodeId, Offset};
 use metadata_core::image::BrokerRegistration;
 
@@ -37,6 +38,8 @@ pub struct BrokerSession {
     pub request: RegistrationRequest,
     /// Its last heartbeat in this session.
     pub heartbeat: Option<Heartbeat>,
+    /// The run that was in `/brokers/ids` at that heartbeat, and so is this one; `None` if none was known to be.
+    pub znode: Option<BrokerIncarnation>,
     /// The progress of its shutdown, if it is shutting down.
     pub departure: Option<Departure>,
 }
@@ -62,6 +65,8 @@ pub struct BrokerSessions {
     refused: BTreeMap<NodeId, RefusedRequest>,
     /// Principals of brokers that may not read the log but tried to.
     may_not_read: BTreeMap<NodeId, String>,
+    /// Brokers for which another process has asked to be registered since their last heartbeat.
+    challenged: BTreeSet<NodeId>,
 }
 
 impl BrokerSessions {
@@ -83,16 +88,20 @@ impl BrokerSessions {
     ) -> Result<(), RegistrationRefusal> {
         let id = request.id;
         if let Err(refusal) = check_registration(&request, &around.with(self)) {
+            if self.live(id).is_some_and(|session| session.request.incarnation_id != request.incarnation_id) {
+                self.challenged.insert(id);
+            }
             self.refuse(request, refusal.clone(), around);
             return Err(refusal);
         }
+        self.challenged.remove(&id);
         self.refused.remove(&id);
         self.may_not_read.remove(&id);
         let same_process = |session: &&BrokerSession| session.request.incarnation_id == request.incarnation_id;
         let heartbeat = self.live(id).filter(same_process).and_then(|session| session.heartbeat);
         // A heartbeat of a registration that has been removed says nothing about the new one.
         let heartbeat = heartbeat.filter(|_| around.image.cluster().broker(id).is_some());
-        self.sessions.insert(id, Some(BrokerSession { request, heartbeat, departure: None }));
+        self.sessions.insert(id, Some(BrokerSession { request, heartbeat, znode: None, departure: None }));
         Ok(())
     }
 
@@ -154,7 +163,9 @@ impl BrokerSessions {
             None => (RegistrationRequest::of_registered(id, &registered, &around.settings.cluster_id), None),
         };
         let departure = heartbeat.want_shutdown.then(|| Departure::next(id, &registered, before, &around.with(self)));
-        self.sessions.insert(id, Some(BrokerSession { request, heartbeat: Some(heartbeat), departure }));
+        let znode = around.with(self).present(id).map(|presence| presence.incarnation);
+        self.sessions.insert(id, Some(BrokerSession { request, heartbeat: Some(heartbeat), znode, departure }));
+        self.challenged.remove(&id);
         Ok(departure)
     }
 
@@ -164,6 +175,12 @@ impl BrokerSessions {
         if let Some(Some(session)) = self.sessions.get_mut(&id) {
             session.request.log_dirs.retain(|directory| !failed.contains(directory));
         }
+    }
+
+    /// Whether another process has asked to be registered since the broker's last heartbeat. Its session may then have
+    /// outlasted it.
+    pub fn is_challenged(&self, id: NodeId) -> bool {
+        self.challenged.contains(&id)
     }
 
     /// Reports that a broker's session has timed out (Kafka: `broker.session.timeout.ms`).

@@ -34,11 +34,11 @@
 
 #![expect(clippy::disallowed_methods, reason = "a rollback waits for dual-write to pause, and for an election")]
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_registry::watched_czxid;
+use broker_registry::{BrokerSessions, watched_czxid};
+use metadata_core::brokers::BrokerIncarnation;
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::give_back::{BrokerRestart, ControllerRole, GiveBackPlan, OwnLog, RollbackKeeper, RollbackProgress};
 use metadata_core::id::{NodeId, Position, ZkControllerEpoch};
@@ -159,7 +159,7 @@ pub fn brokers_in_kraft_mode(image: &MetadataImage, present: &[NodeId]) -> Vec<N
 /// | the log's registration | is of the present run |
 /// | --- | --- |
 /// | made from a znode | if the znode is the same |
-/// | made by the broker in ZooKeeper mode, and not fenced | if the migration behind `handle` has heard from that run |
+/// | made by the broker in ZooKeeper mode, and not fenced | if the migration behind `handle` has had its heartbeat since that znode exists |
 /// | any other, or none | no |
 ///
 /// # Errors
@@ -172,16 +172,18 @@ pub async fn find_unseen_restarts(
     let image = ports.log.image();
     // The log was judged when an interrupted rollback began, and nothing has been written since.
     let has_begun = ports.keeper.progress().await? == RollbackProgress::Begun;
-    let heard = handle.map(|handle| handle.heard_brokers(&image)).unwrap_or_default();
-    let is_unseen = |it: &&BrokerRestart| it.shares_older_isr || !has_begun && is_unseen_by_log(it, &image, &heard);
+    let sessions = handle.map(MigrationHandle::broker_sessions).unwrap_or_default();
+    let is_unseen = |it: &&BrokerRestart| it.shares_older_isr || !has_begun && is_unseen_by_log(it, &image, &sessions);
     Ok(plan.restarts.iter().filter(is_unseen).map(|it| it.id).collect())
 }
 
-fn is_unseen_by_log(restart: &BrokerRestart, image: &MetadataImage, heard: &BTreeSet<NodeId>) -> bool {
+fn is_unseen_by_log(restart: &BrokerRestart, image: &MetadataImage, sessions: &BrokerSessions) -> bool {
     let id = restart.id;
+    let session = sessions.live(id).filter(|it| it.znode == Some(BrokerIncarnation::Znode { czxid: restart.czxid }));
+    let heard = session.map(|session| session.request.incarnation_id);
     let is_registered = image.cluster().broker(id).is_some_and(|it| match watched_czxid(it.incarnation_id) {
         Some(czxid) => czxid == restart.czxid,
-        None => it.is_migrating_zk_broker && !it.fenced && heard.contains(&id),
+        None => it.is_migrating_zk_broker && !it.fenced && heard == Some(it.incarnation_id),
     });
     !is_registered && image.topics().all_partitions().any(|(_, it)| it.isr.len() > 1 && it.isr.contains(&id))
 }

@@ -33,15 +33,11 @@ pub fn has_run_ended(id: NodeId, view: &ClusterView<'_>) -> bool {
 }
 
 /// Whether a broker is unfenced only because its session has not expired yet: the run that the log has registered has not
-/// been heard under this leadership, and may have died long before it.
+/// been heard under this leadership, or not since another run asked to be registered, and may have died long ago.
 pub fn is_unheard(id: NodeId, view: &ClusterView<'_>) -> bool {
-    view.registered_by_itself(id).is_some_and(|it| !it.fenced) && !is_heard(id, view)
-}
-
-/// Whether the run that the log has registered has been heard under this leadership, and its session lasts.
-pub fn is_heard(id: NodeId, view: &ClusterView<'_>) -> bool {
-    let heard = view.sessions.live(id).map(|session| session.request.incarnation_id);
-    view.registered_by_itself(id).is_some_and(|it| heard == Some(it.incarnation_id))
+    let session = view.sessions.live(id).filter(|_| !view.sessions.is_challenged(id));
+    let heard = session.map(|session| session.request.incarnation_id);
+    view.registered_by_itself(id).is_some_and(|it| !it.fenced && heard != Some(it.incarnation_id))
 }
 
 /// The change to write now, by the table above.

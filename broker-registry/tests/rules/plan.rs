@@ -671,9 +671,26 @@ fn a_broker_is_unheard_until_this_leader_has_had_a_heartbeat_of_its_registered_r
     assert_eq!(unheard(&world), [true, false], "under a new leader");
     world.beat(1, heartbeat(world.epoch(1))).unwrap();
     assert_eq!(unheard(&world), [false, false]);
+    world.ask(kraft_request(1, 2)).unwrap_err();
+    assert_eq!(unheard(&world), [true, false], "another run has asked since");
+    world.beat(1, heartbeat(world.epoch(1))).unwrap();
+    assert_eq!(unheard(&world), [false, false]);
     world.sessions.expire(NodeId(1));
     world.settle();
     assert_eq!(unheard(&world), [false, false], "a fenced broker is known to be away");
+}
+
+#[test]
+fn a_session_has_the_znode_that_existed_at_its_last_heartbeat() {
+    let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
+    world.ask(kraft_request(1, 1)).unwrap();
+    world.settle();
+    let znode = |world: &World| world.sessions.live(NodeId(1)).unwrap().znode;
+    world.come(1, 5);
+    assert_eq!(znode(&world), None, "the znode may be another run's");
+    world.beat(1, heartbeat(world.epoch(1))).unwrap();
+    world.come(1, 9);
+    assert_eq!(znode(&world), Some(metadata_core::brokers::BrokerIncarnation::Znode { czxid: 5 }));
 }
 
 #[test]

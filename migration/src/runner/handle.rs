@@ -299,9 +299,9 @@ impl MigrationHandle {
         self.registry.brokers_where(image, broker_registry::is_unheard)
     }
 
-    /// The brokers whose run in `image` has a session with this leader ([`broker_registry::is_heard`]).
-    pub(crate) fn heard_brokers(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
-        self.registry.brokers_where(image, broker_registry::is_heard)
+    /// What this leader has heard from the brokers.
+    pub(crate) fn broker_sessions(&self) -> broker_registry::BrokerSessions {
+        self.registry.sessions().borrow().clone()
     }
 
     /// `None` if this controller does not lead.
