@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use broker_registry::{Heartbeat, Service};
-use metadata_core::id::{BrokerEpoch, NodeId, Offset, TopicId};
+use broker_registry::Service;
+use metadata_core::id::{BrokerEpoch, NodeId, TopicId};
 use metadata_core::image::{ConfigResource, MetadataImage};
 use metadata_core::log::{Append, MetadataLog};
 use metadata_core::record::{PartitionRecord, RegisterBrokerRecord, TopicRecord, VersionedRecord};
@@ -58,11 +58,6 @@ impl MigratingCluster {
             ..Default::default()
         };
         this.append(vec![VersionedRecord::new(broker, 3)]).await;
-        sleep(LONG).await;
-        assert!(!this.is_broker_told(), "another run may be listening");
-        let heartbeat =
-            Heartbeat { epoch: BrokerEpoch(1), metadata_offset: Offset(1), want_fence: false, want_shutdown: false };
-        this.handle.broker_heartbeats(NodeId(4), heartbeat).expect("its epoch is the log's");
         sleep(LONG).await;
         assert!(this.channel.sent.send_replace(0) > 0, "the broker is served");
         this

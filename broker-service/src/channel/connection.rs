@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kafka_protocol::messages::UpdateMetadataRequest;
+use kafka_protocol::messages::{StopReplicaRequest, UpdateMetadataRequest};
 use metadata_core::id::NodeId;
 use migration::propagate::{self, ControllerMode, Receiver};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -18,6 +18,7 @@ use super::requests::leader_and_isr;
 use super::security::ChannelSecurity;
 use super::topic_ids;
 use super::trouble::{Pauses, Trouble, Troubles};
+use crate::convert::broker;
 use crate::error::KafkaError;
 
 /// None of the expected responses is larger.
@@ -94,7 +95,7 @@ async fn attempt(
     let usable = link.take().filter(|link| link.good_until.is_none_or(|until| Instant::now() < until));
     let link = match usable {
         Some(usable) => link.insert(usable),
-        None => link.insert(connect(receiver, security, message.controller()).await?),
+        None => link.insert(connect_to_registered_run(receiver, security, message.controller()).await?),
     };
     let answered = answered(receiver.id, link, queue, message, turns).await?;
     refusals(receiver, message, answered)
@@ -131,6 +132,38 @@ pub(super) async fn connect(receiver: &Receiver, security: &ChannelSecurity, own
     let endpoint =
         endpoint.ok_or_else(|| "its registration lacks the listener at which controllers reach it".to_owned())?;
     security.towards(endpoint)?.connect(own).await
+}
+
+/// Connects to a broker that will refuse whatever is meant for an earlier run of it.
+///
+/// Brokers recognize such requests by their broker epoch. But one with migration settings has no epoch until it is registered,
+/// and takes every request meanwhile (`ZkBrokerEpochManager.isBrokerEpochStale`): after a power cut it would lead again with a
+/// shorter log. So it must first refuse an outdated epoch. That holds for the whole connection, which can't outlive its process.
+async fn connect_to_registered_run(
+    receiver: &Receiver,
+    security: &ChannelSecurity,
+    own: NodeId,
+) -> Result<Link, Trouble> {
+    let mut link = connect(receiver, security, own).await?;
+    if let (ControllerMode::KRaft, Some(epoch)) = (receiver.mode, receiver.epoch) {
+        let outdated = StopReplicaRequest::default().with_is_k_raft_controller(true).with_broker_epoch(epoch.0 - 1);
+        if stop_nothing(&mut link, outdated, own).await? != KafkaError::StaleBrokerEpoch.code() {
+            let reason = "it has been restarted, and is registered again once the session of its previous run has \
+                          expired (broker.session.timeout.ms)";
+            return Err(Trouble::Passing(reason.to_owned()));
+        }
+    }
+    Ok(link)
+}
+
+/// Sends a StopReplica request that names no partitions, and returns the error code of the response.
+///
+/// # Errors
+/// There is no response, or the controller is not authorized, which Kafka checks first (`KafkaApis.handleStopReplicaRequest`).
+pub(super) async fn stop_nothing(link: &mut Link, request: StopReplicaRequest, own: NodeId) -> Result<i16, Trouble> {
+    let (request, version) = (request.with_controller_id(broker(own)), propagate::StopReplicaRequest::VERSION);
+    let code = link.ask(&request, version, own, ANSWER_BYTES_MAX).await?.error_code;
+    allowed(code).map(|()| code)
 }
 
 /// The result of a request.

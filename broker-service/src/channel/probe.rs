@@ -8,12 +8,12 @@ use broker_registry::ProbeResult;
 use kafka_protocol::messages::StopReplicaRequest;
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::metadata_version::MetadataVersion;
-use migration::propagate::{self, ControllerMode, Receiver};
+use migration::propagate::{ControllerMode, Receiver};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::TcpBrokerChannel;
-use super::connection::{ANSWER_BYTES_MAX, allowed, connect};
+use super::connection::{connect, stop_nothing};
 use super::describe::settings_of;
 use super::followers::can_follow;
 use super::link::Link;
@@ -21,7 +21,6 @@ use super::security::ChannelSecurity;
 use super::settings::{ControllerSettings, reasons_against};
 use super::topic_ids::TopicIds;
 use super::trouble::{Pauses, Trouble, Troubles};
-use crate::convert::broker;
 
 /// In a probe, a broker responds to each request within this time.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
@@ -158,14 +157,11 @@ struct With {
     controllers: Arc<ControllerSettings>,
 }
 
-/// Sends a StopReplica request that stops nothing, because it has an outdated epoch and names no partitions. Kafka
-/// checks the sender's authorization first (`KafkaApis.handleStopReplicaRequest`).
+/// Connects, and finds out whether the broker takes requests from this controller. The epoch is outdated for every broker.
 async fn reach(receiver: &Receiver, security: &ChannelSecurity, own: NodeId) -> Result<Link, Trouble> {
     let mut link = connect(receiver, security, own).await?;
     link.patience = ANSWERED_WITHIN;
-    let request = StopReplicaRequest::default().with_controller_id(broker(own)).with_broker_epoch(0);
-    let version = propagate::StopReplicaRequest::VERSION;
-    allowed(link.ask(&request, version, own, ANSWER_BYTES_MAX).await?.error_code)?;
+    stop_nothing(&mut link, StopReplicaRequest::default().with_broker_epoch(0), own).await?;
     Ok(link)
 }
 

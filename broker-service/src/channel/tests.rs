@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
     MetadataResponse, RequestHeader, ResponseHeader, StopReplicaRequest, StopReplicaResponse, UpdateMetadataRequest,
     UpdateMetadataResponse,
 };
-use kafka_protocol::protocol::{Decodable as _, Encodable as _};
+use kafka_protocol::protocol::{Decodable as _, Encodable};
 use metadata_core::brokers::AssignedTopic;
 use metadata_core::id::{
     BrokerEpoch, IncarnationId, KRaftLeaderEpoch, LeaderEpoch, Offset, PartitionId, Position, TimestampMs, TopicId,
@@ -46,19 +46,28 @@ fn receiver(port: u16) -> Receiver {
     Receiver {
         id: NodeId(1),
         epoch: Some(BrokerEpoch(1)),
-        mode: ControllerMode::KRaft,
+        mode: ControllerMode::ZooKeeper,
         incarnation_id: IncarnationId(Uuid::from_u64_pair(1, 1)),
         endpoint: Some(Endpoint { host: "127.0.0.1".into(), port, security_protocol: 0 }),
     }
 }
 
-/// Reads a request: its correlation id, and the epoch that identifies it. `None` at the end of the connection.
-async fn asked(stream: &mut TcpStream) -> Option<(i32, i64)> {
+fn with_migration_settings(port: u16) -> Receiver {
+    Receiver { mode: ControllerMode::KRaft, ..receiver(port) }
+}
+
+/// Reads the header of a request, and its body. `None` at the end of the connection.
+async fn read_request(stream: &mut TcpStream) -> Option<(RequestHeader, Bytes)> {
     let length = stream.read_i32().await.ok()?;
     let mut bytes = vec![0; usize::try_from(length).unwrap()];
     stream.read_exact(&mut bytes).await.ok()?;
     let mut bytes = Bytes::from(bytes);
-    let header = RequestHeader::decode(&mut bytes, 2).unwrap();
+    Some((RequestHeader::decode(&mut bytes, 2).unwrap(), bytes))
+}
+
+/// Reads a request: its correlation id, and the epoch that identifies it. `None` at the end of the connection.
+async fn asked(stream: &mut TcpStream) -> Option<(i32, i64)> {
+    let (header, mut bytes) = read_request(stream).await?;
     assert_eq!((header.request_api_key, header.request_api_version), (6, 8));
     assert_eq!(header.client_id.as_deref(), Some("3000"));
     let request = UpdateMetadataRequest::decode(&mut bytes, 8).unwrap();
@@ -67,10 +76,14 @@ async fn asked(stream: &mut TcpStream) -> Option<(i32, i64)> {
 }
 
 async fn answer(stream: &mut TcpStream, correlation_id: i32, error_code: i16) {
+    respond(stream, correlation_id, &UpdateMetadataResponse::default().with_error_code(error_code), 8).await;
+}
+
+async fn respond(stream: &mut TcpStream, correlation_id: i32, response: &impl Encodable, version: i16) {
     let mut frame = BytesMut::new();
     frame.put_i32(0);
     ResponseHeader::default().with_correlation_id(correlation_id).encode(&mut frame, 1).unwrap();
-    UpdateMetadataResponse::default().with_error_code(error_code).encode(&mut frame, 8).unwrap();
+    response.encode(&mut frame, version).unwrap();
     let length = u32::try_from(frame.len() - 4).unwrap();
     frame[..4].copy_from_slice(&length.to_be_bytes());
     stream.write_all(&frame).await.unwrap();
@@ -133,6 +146,38 @@ async fn what_was_not_answered_comes_again_on_a_new_connection() {
         assert_eq!(found, epoch);
         answer(&mut third, id, 0).await;
     }
+}
+
+/// Accepts a connection, and responds to its first request as a run with migration settings and this epoch does.
+async fn accept_as_run(listener: &TcpListener, epoch: i64) -> TcpStream {
+    let (mut stream, _) = listener.accept().await.unwrap();
+    let (header, mut body) = read_request(&mut stream).await.unwrap();
+    assert_eq!(header.request_api_key, ApiKey::StopReplica as i16);
+    let request = StopReplicaRequest::decode(&mut body, 4).unwrap();
+    assert!(request.is_k_raft_controller && request.topic_states.is_empty(), "{request:?}");
+    let is_stale = request.broker_epoch != -1 && request.broker_epoch < epoch;
+    let code = if is_stale { crate::KafkaError::StaleBrokerEpoch.code() } else { 0 };
+    respond(&mut stream, header.correlation_id, &StopReplicaResponse::default().with_error_code(code), 4).await;
+    stream
+}
+
+#[tokio::test]
+async fn requests_never_reach_a_restarted_broker_that_is_not_registered_yet() {
+    const UNREGISTERED: i64 = -1;
+    let (listener, channel) = broker().await;
+    channel.open(&with_migration_settings(listener.local_addr().unwrap().port()), None).await.unwrap();
+    channel.send(NodeId(1), vec![request(1), request(2)], Offset(0)).await.unwrap();
+    let mut registered = accept_as_run(&listener, 1).await;
+    let (id, _) = asked(&mut registered).await.unwrap();
+    answer(&mut registered, id, 0).await;
+    assert_eq!(asked(&mut registered).await.unwrap().1, 2, "one check serves the whole connection");
+    drop(registered);
+
+    for _ in 0..2 {
+        assert_eq!(asked(&mut accept_as_run(&listener, UNREGISTERED).await).await, None);
+    }
+    assert!(channel.troubles().borrow()[&NodeId(1)].contains("has been restarted"));
+    assert_eq!(asked(&mut accept_as_run(&listener, 1).await).await.unwrap().1, 2, "nothing was dropped");
 }
 
 #[tokio::test]
@@ -234,14 +279,14 @@ async fn a_probe_tells_who_does_not_take_what_it_will_be_sent_and_asks_nobody_to
         let (port, asked) = answers(code).await;
         let channel = TcpBrokerChannel::new(ChannelSecurity::default());
         for _ in 0..3 {
-            channel.probe(&[receiver(port)], NodeId(3000)).await;
+            channel.probe(&[with_migration_settings(port)], NodeId(3000)).await;
             let troubles = channel.troubles().borrow().clone();
             assert_eq!(troubles.len(), usize::from(trouble.is_some()), "{troubles:?}");
             assert!(trouble.is_none_or(|part| troubles[&NodeId(1)].contains(part)), "{troubles:?}");
         }
         assert_eq!(asked.load(std::sync::atomic::Ordering::SeqCst), 1);
         channel.expire_probes();
-        channel.probe(&[receiver(port)], NodeId(3000)).await;
+        channel.probe(&[with_migration_settings(port)], NodeId(3000)).await;
         let expected = if trouble.is_none() { 2 } else { 1 };
         assert_eq!(asked.load(std::sync::atomic::Ordering::SeqCst), expected, "only a pass expires");
     }
@@ -495,7 +540,7 @@ async fn a_probe_finds_topics_that_a_broker_keeps_under_other_ids() {
         let known = [(id(1), "same"), (id(2), "other")].into();
         let (disks, port, channel) = Disks::knowing(&there, known).await;
         let channel = channel.with_topics_of(Arc::new(Looks(Mutex::new(looks))));
-        channel.probe(&[receiver(port)], NodeId(3000)).await;
+        channel.probe(&[with_migration_settings(port)], NodeId(3000)).await;
         let troubles = channel.troubles().borrow().clone();
         assert_eq!(troubles.len(), usize::from(found.is_some()), "{troubles:?}");
         assert!(found.is_none_or(|part| troubles[&NodeId(1)].contains(part)), "{troubles:?}");

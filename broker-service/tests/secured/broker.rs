@@ -106,7 +106,7 @@ impl Broker {
         Receiver {
             id: NodeId(1),
             epoch: Some(BrokerEpoch(1)),
-            mode: ControllerMode::KRaft,
+            mode: ControllerMode::ZooKeeper,
             incarnation_id: IncarnationId(Uuid::from_u64_pair(1, 1)),
             endpoint: Some(Endpoint { host: "127.0.0.1".into(), port: self.port, security_protocol }),
         }

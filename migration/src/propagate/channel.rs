@@ -60,6 +60,10 @@ pub enum Enqueued {
 /// replicas of another topic of that name, which was never deleted. An implementation makes sure that the replicas
 /// belong to the topic with the given id, or does not send the request.
 ///
+/// Requests are for one run of a broker. A restarted broker in [`ControllerMode::KRaft`] takes those for its previous run
+/// until it is registered, and would lead again although it may have lost messages. An implementation makes sure that they
+/// don't reach it.
+///
 /// An implementation sends each broker its requests one at a time, in the order of the calls and in the versions of the
 /// request types, and repeats each until it is answered, whatever the answer: errors in answers are logged. Repeating
 /// is safe because every request states how things are, not what to add. A broker that can't be reached is retried

@@ -9,7 +9,6 @@
 //! | a new claim: after an election, the copy, a lost session | to all, FULL | to all, FULL | none |
 //! | the same, and it is known what the last controller sent (`before`) | who the controller is; what has changed since | what has changed | what was removed |
 //! | a broker registers, restarts, is unfenced, comes back to ZooKeeper mode | to it FULL; to the others the list of brokers | to it, FULL | none |
-//! | a broker with migration settings has not been heard by this leader | who the controller is; the rest once it is heard | once it is heard | the same |
 //! | a broker's queue could not be written to | to it, FULL | to it, FULL | none |
 //! | a broker has not taken enough of what it was sent | later, all that changed since, as one change | the same | the same |
 //! | a broker is registered or unregistered | the list of brokers to all; partitions with replicas there | none | none |

@@ -43,8 +43,6 @@ pub struct Propagated {
     /// Brokers that have not yet taken what they were sent before. All changes in the meantime are sent as one change,
     /// after [`Propagator::resume`].
     pub waiting: usize,
-    /// Brokers that were sent nothing because of [`Propagator::withhold`].
-    pub withheld: usize,
 }
 
 /// What a broker was sent.
@@ -91,8 +89,6 @@ pub struct Propagator {
     /// Brokers that an earlier controller may have sent more than is known, until they have taken something from this
     /// one.
     unsure: BTreeSet<NodeId>,
-    /// See [`Self::withhold`].
-    withheld: BTreeSet<NodeId>,
     /// The run of each broker that has reported failed log directories, and how many it had reported when it was asked.
     log_dir_failures: BTreeMap<NodeId, (BrokerIncarnation, u32)>,
 }
@@ -110,7 +106,6 @@ impl Propagator {
             departures: Departures::default(),
             before: Some(Before::default()),
             unsure: BTreeSet::new(),
-            withheld: BTreeSet::new(),
             log_dir_failures: BTreeMap::new(),
         }
     }
@@ -169,13 +164,6 @@ impl Propagator {
         }
     }
 
-    /// Until the next call these brokers are sent no partitions, because another run than the registered one may be
-    /// listening. A broker with migration settings takes any request until it is registered, and would lead again after a
-    /// power cut. Afterwards they are sent what they lack.
-    pub fn withhold(&mut self, brokers: BTreeSet<NodeId>) {
-        self.withheld = brokers;
-    }
-
     /// The receivers that were sent something before, grouped by the image that was sent last. Usually it is the same
     /// for all.
     fn groups(&self, now: &BTreeMap<NodeId, Receiver>) -> Vec<Group> {
@@ -183,7 +171,6 @@ impl Propagator {
         for now in now.values() {
             if let Some((was, Standing::Told(told))) = self.brokers.get(&now.id)
                 && was == now
-                && !self.withheld.contains(&now.id)
             {
                 let unsure = self.unsure.contains(&now.id);
                 let group = groups.entry((told.position().end_offset, unsure));
@@ -235,8 +222,7 @@ impl Propagator {
         let known: BTreeSet<NodeId> = groups.iter().flat_map(|group| group.brokers.iter().copied()).collect();
         let is_busy =
             |now: &Receiver| matches!(self.brokers.get(&now.id), Some((was, Standing::Busy(_))) if was == now);
-        let unknown =
-            now.values().filter(|now| !known.contains(&now.id) && !is_busy(now) && !self.withheld.contains(&now.id));
+        let unknown = now.values().filter(|now| !known.contains(&now.id) && !is_busy(now));
         let unknown: BTreeSet<NodeId> = unknown.map(|now| now.id).collect();
 
         let mut orders = Vec::new();
@@ -284,7 +270,7 @@ impl Propagator {
             }
         }
         // No change concerned the others.
-        for (id, (_, standing)) in self.brokers.iter_mut().filter(|(id, _)| !self.withheld.contains(id)) {
+        for (id, (_, standing)) in &mut self.brokers {
             if let Standing::Told(told) = standing {
                 *told = image.clone();
                 self.unsure.remove(id);
@@ -369,7 +355,6 @@ impl Propagator {
             }
         }
         done.waiting = self.brokers.values().filter(|(_, standing)| matches!(standing, Standing::Busy(_))).count();
-        done.withheld = receivers(image, &self.listener).keys().filter(|id| self.withheld.contains(id)).count();
         done.receivers = self.brokers.values().filter(|(_, standing)| !matches!(standing, Standing::Closing)).count();
         failed.map_or(Ok(done), Err)
     }

@@ -144,11 +144,9 @@ impl Migration {
         let channel = ports.channel.map(|channel| (channel, listener));
         let disclosure = Disclosure::default();
         let telling = channel.clone().map(|(channel, listener)| {
-            let sessions = registry.clone();
             let sources = Sources {
                 elected: handle.elected.subscribe(),
                 present: registry.present(),
-                unheard: Box::new(move |image| sessions.brokers_where(image, broker_registry::is_unheard)),
                 announcer: ports.controllers.announcer(),
                 disclosure: disclosure.clone(),
             };

@@ -1,15 +1,15 @@
 //! Sends metadata to brokers in ZooKeeper mode, as long as this controller has ZooKeeper's controller role: after each
 //! claim everything, or what they lack of it, and from then on every change, whether or not ZooKeeper can be reached.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use metadata_core::controllers::{Announcer, Taken};
-use metadata_core::id::{KRaftLeaderEpoch, NodeId};
-use metadata_core::image::{Endpoint, MetadataImage};
+use metadata_core::id::KRaftLeaderEpoch;
+use metadata_core::image::Endpoint;
 use metadata_core::leadership::Fence;
 use metadata_core::log::MetadataLog;
 use metadata_core::store::Claimed;
@@ -44,9 +44,6 @@ const ANNOUNCED_EVERY: Duration = Duration::from_millis(500);
 /// The last leadership in which all partitions that can have a leader among the live brokers have one.
 pub(super) type Elected = watch::Receiver<Option<KRaftLeaderEpoch>>;
 
-/// Finds the brokers of an image that this leader has not heard ([`broker_registry::is_unheard`]).
-pub(super) type Unheard = Box<dyn Fn(&MetadataImage) -> BTreeSet<NodeId> + Send + Sync>;
-
 /// The claim under which brokers are served; claims are numbered.
 type Acting = Option<(ActingController, u64)>;
 
@@ -80,7 +77,7 @@ impl Telling {
     }
 
     /// Sends every broker everything, or all that it lacks, once for each claim. Returns once it is queued for every
-    /// broker that this leader has heard; the others get it when they are heard.
+    /// broker.
     pub(super) async fn everything(mut self, claimed: Claimed) {
         let Fence::ZooKeeper(zk) = claimed.leadership.fence else { return };
         let kraft = claimed.leadership.kraft;
@@ -105,7 +102,6 @@ pub(super) struct Sources {
     pub(super) elected: Elected,
     /// The brokers in `/brokers/ids`; `None` while they are unknown.
     pub(super) present: watch::Receiver<Option<Brokers>>,
-    pub(super) unheard: Unheard,
     pub(super) announcer: Option<Arc<dyn Announcer>>,
     pub(super) disclosure: Disclosure,
 }
@@ -156,7 +152,7 @@ async fn tell(
     let mut announces = tokio::time::interval(ANNOUNCED_EVERY);
     announces.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut telling: Option<(Propagator, u64)> = None;
-    // When busy or unheard brokers are to be sent what they lack.
+    // When busy brokers are to be sent what they lack.
     let mut later: Option<Instant> = None;
     let mut departures = Departures::default();
     loop {
@@ -201,12 +197,11 @@ async fn tell(
             propagator.resume();
             later = None;
         }
-        propagator.withhold((sources.unheard)(&image));
         match propagator.propagate(&*channel, &image).await {
             Ok(done) => {
                 told.send_replace(number);
                 let pause = (began.elapsed() * LATER_TIMES).clamp(LATER_MIN, LATER_MAX);
-                later = if done.waiting + done.withheld > 0 { later.or(Some(Instant::now() + pause)) } else { None };
+                later = if done.waiting > 0 { later.or(Some(Instant::now() + pause)) } else { None };
             }
             Err(error) => {
                 tracing::warn!(error = crate::failure::chain(&error), "brokers could not be reached");

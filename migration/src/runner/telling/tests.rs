@@ -120,10 +120,6 @@ async fn led() -> MemLog {
 }
 
 fn telling(log: &MemLog, channel: &Arc<RecordedChannel>) -> Telling {
-    telling_except(log, channel, Box::new(|_| BTreeSet::new()))
-}
-
-fn telling_except(log: &MemLog, channel: &Arc<RecordedChannel>, unheard: Unheard) -> Telling {
     let (telling, work) = Telling::new(
         Arc::new(log.clone()),
         Arc::<RecordedChannel>::clone(channel),
@@ -132,7 +128,6 @@ fn telling_except(log: &MemLog, channel: &Arc<RecordedChannel>, unheard: Unheard
         Sources {
             elected: watch::channel(Some(KRaftLeaderEpoch(i32::MAX))).1,
             present: watch::channel(None).1,
-            unheard,
             announcer: None,
             disclosure: Disclosure::default(),
         },
@@ -180,28 +175,6 @@ async fn a_channel_that_fails_is_tried_again_before_the_brokers_count_as_told() 
     telling(&log, &channel).everything(claimed(&log, 5).await).await;
     let words = channel.take();
     assert_eq!(words.iter().filter(|word| word.starts_with("lead 1: everything")).count(), 1, "{words:?}");
-}
-
-/// Another run may be listening, which takes any request until it is registered.
-#[tokio::test(start_paused = true)]
-async fn a_broker_is_sent_no_partitions_until_its_registered_run_is_heard() {
-    let (log, channel) = (led().await, Arc::<RecordedChannel>::default());
-    let (unheard, read) = watch::channel(BTreeSet::from([NodeId(1)]));
-    let telling = telling_except(&log, &channel, Box::new(move |_| read.borrow().clone()));
-    let sent = async || {
-        tokio::time::sleep(LATER_MAX * 2).await;
-        channel.take()
-    };
-    telling.clone().everything(claimed(&log, 5).await).await;
-    assert_eq!(sent().await, [""; 0]);
-    unheard.send_replace(BTreeSet::new());
-    assert_eq!(sent().await, ["open 1", "update 1: everything in epoch 5", "lead 1: everything in epoch 5"]);
-
-    unheard.send_replace([NodeId(1)].into());
-    append(&log, RegisterBrokerRecord { broker_id: NodeId(2), fenced: false, ..Default::default() }, 3).await;
-    assert_eq!(sent().await, [""; 0]);
-    unheard.send_replace(BTreeSet::new());
-    assert_eq!(sent().await, ["update 1: a change in epoch 5"], "it misses nothing");
 }
 
 /// Such a broker knows the topics, and sends requests to the new controller at once. A broker that starts knows none,
