@@ -19,8 +19,6 @@ mod by_itself;
 mod by_the_watch;
 mod restart;
 
-pub use self::restart::{has_run_ended, is_unheard};
-
 /// The epoch that a registration gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RegistrationEpoch {

@@ -179,7 +179,7 @@ impl BrokerSessions {
 
     /// Whether another process has asked to be registered since the broker's last heartbeat. Its session may then have
     /// outlasted it.
-    pub fn is_challenged(&self, id: NodeId) -> bool {
+    pub(crate) fn is_challenged(&self, id: NodeId) -> bool {
         self.challenged.contains(&id)
     }
 

@@ -37,7 +37,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_registry::{BrokerSessions, watched_czxid};
+use broker_registry::{BrokerSessions, RunState};
 use metadata_core::brokers::BrokerIncarnation;
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::give_back::{BrokerRestart, ControllerRole, GiveBackPlan, OwnLog, RollbackKeeper, RollbackProgress};
@@ -154,13 +154,8 @@ pub fn brokers_in_kraft_mode(image: &MetadataImage, present: &[NodeId]) -> Vec<N
 /// The restarted brokers that still count as in sync, although no controller is known to have seen their restart.
 ///
 /// ZooKeeper alone can't tell, because an ISR that was decided before a restart may be written after it. So a broker that
-/// shares an ISR in the log is named too, unless the log's registration is of its present run:
-///
-/// | the log's registration | is of the present run |
-/// | --- | --- |
-/// | made from a znode | if the znode is the same |
-/// | made by the broker in ZooKeeper mode, and not fenced | if the migration behind `handle` has had its heartbeat since that znode exists |
-/// | any other, or none | no |
+/// shares an ISR in the log is named too, unless the log's registration is in ZooKeeper mode and [`RunState::Current`]. With
+/// migration settings that takes a heartbeat, which only the migration behind `handle` can have had.
 ///
 /// # Errors
 /// Those of [`RollbackKeeper::progress`].
@@ -169,23 +164,30 @@ pub async fn find_unseen_restarts(
     handle: Option<&MigrationHandle>,
     plan: &GiveBackPlan,
 ) -> Result<Vec<NodeId>> {
-    let image = ports.log.image();
-    // The log was judged when an interrupted rollback began, and nothing has been written since.
-    let has_begun = ports.keeper.progress().await? == RollbackProgress::Begun;
+    Ok(unseen_restarts(plan, image_to_judge(ports).await?.as_ref(), handle))
+}
+
+/// The log's image; `None` if an interrupted rollback has judged it already, because nothing has been written since.
+async fn image_to_judge(ports: &RollbackPorts) -> Result<Option<MetadataImage>> {
+    Ok((ports.keeper.progress().await? != RollbackProgress::Begun).then(|| ports.log.image()))
+}
+
+fn unseen_restarts(
+    plan: &GiveBackPlan,
+    image: Option<&MetadataImage>,
+    handle: Option<&MigrationHandle>,
+) -> Vec<NodeId> {
     let sessions = handle.map(MigrationHandle::broker_sessions).unwrap_or_default();
-    let is_unseen = |it: &&BrokerRestart| it.shares_older_isr || !has_begun && is_unseen_by_log(it, &image, &sessions);
-    Ok(plan.restarts.iter().filter(is_unseen).map(|it| it.id).collect())
+    let is_unseen =
+        |it: &&BrokerRestart| it.shares_older_isr || image.is_some_and(|image| is_unseen_by_log(it, image, &sessions));
+    plan.restarts.iter().filter(is_unseen).map(|it| it.id).collect()
 }
 
 fn is_unseen_by_log(restart: &BrokerRestart, image: &MetadataImage, sessions: &BrokerSessions) -> bool {
-    let id = restart.id;
-    let session = sessions.live(id).filter(|it| it.znode == Some(BrokerIncarnation::Znode { czxid: restart.czxid }));
-    let heard = session.map(|session| session.request.incarnation_id);
-    let is_registered = image.cluster().broker(id).is_some_and(|it| match watched_czxid(it.incarnation_id) {
-        Some(czxid) => czxid == restart.czxid,
-        None => it.is_migrating_zk_broker && !it.fenced && heard == Some(it.incarnation_id),
-    });
-    !is_registered && image.topics().all_partitions().any(|(_, it)| it.isr.len() > 1 && it.isr.contains(&id))
+    let (id, znode) = (restart.id, BrokerIncarnation::Znode { czxid: restart.czxid });
+    let registered = image.cluster().broker(id).filter(|it| it.is_migrating_zk_broker);
+    let is_current = registered.is_some_and(|it| RunState::of(id, it, Some(znode), sessions) == RunState::Current);
+    !is_current && image.topics().all_partitions().any(|(_, it)| it.isr.len() > 1 && it.isr.contains(&id))
 }
 
 /// Checks that a plan would harm no broker, and writes nothing.
@@ -206,13 +208,13 @@ pub async fn check_rollback(
     let listed = |ids: &[NodeId]| {
         Some(ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")).filter(|list| !list.is_empty())
     };
-    let image = ports.log.image();
-    // They were judged when an interrupted rollback began, and none can have registered since.
-    let has_begun = ports.keeper.progress().await? == RollbackProgress::Begun;
-    let mut left = if has_begun { Vec::new() } else { brokers_in_kraft_mode(&image, &[]) };
-    if !left.is_empty() {
-        left = brokers_in_kraft_mode(&image, &ports.role.governance().await?.brokers);
-    }
+    let image = image_to_judge(ports).await?;
+    let left = match &image {
+        Some(image) if !brokers_in_kraft_mode(image, &[]).is_empty() => {
+            brokers_in_kraft_mode(image, &ports.role.governance().await?.brokers)
+        }
+        _ => Vec::new(),
+    };
     let in_kraft_mode = listed(&left).map(|left| {
         format!(
             "the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode, and \
@@ -220,7 +222,7 @@ pub async fn check_rollback(
         )
     });
     // A controller that is elected takes the brokers as they are, so a restarted one would stay the leader.
-    let restarted = listed(&find_unseen_restarts(ports, handle, plan).await?).map(|unseen| {
+    let restarted = listed(&unseen_restarts(plan, image.as_ref(), handle)).map(|unseen| {
         format!(
             "no controller is known to have seen the restart of these brokers: {unseen}. They still count as in sync, so if \
              one has lost power, the other replicas would drop what it has lost. If the controllers have only just come \

@@ -11,34 +11,10 @@
 //! | fenced, and still a leader, or in sync with one | nothing yet: the next elections take it out |
 //! | fenced, and at most in the last ISR of partitions without a leader | the new run is registered |
 
-use metadata_core::brokers::BrokerIncarnation;
-use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 
 use super::{PlannedChange, RegistrationChange};
-use crate::incarnation::watched_czxid;
 use crate::view::ClusterView;
-
-/// Whether the run of a broker that the log has registered is known to be over: its session has expired, or another run
-/// has registered in ZooKeeper or asked to be registered here. Such a broker must not stay a leader or in sync, even if
-/// its id is in `/brokers/ids`.
-pub fn has_run_ended(id: NodeId, view: &ClusterView<'_>) -> bool {
-    let Some(registered) = view.registered(id) else { return false };
-    let has_another_process =
-        view.sessions.live(id).is_some_and(|session| session.request.incarnation_id != registered.incarnation_id);
-    let znode = view.present(id).filter(|presence| presence.malformed.is_none()).map(|presence| presence.incarnation);
-    let has_another_znode = watched_czxid(registered.incarnation_id)
-        .is_some_and(|czxid| znode.is_some_and(|znode| znode != BrokerIncarnation::Znode { czxid }));
-    view.sessions.has_expired(id) || has_another_process || has_another_znode
-}
-
-/// Whether a broker is unfenced only because its session has not expired yet: the run that the log has registered has not
-/// been heard under this leadership, or not since another run asked to be registered, and may have died long ago.
-pub fn is_unheard(id: NodeId, view: &ClusterView<'_>) -> bool {
-    let session = view.sessions.live(id).filter(|_| !view.sessions.is_challenged(id));
-    let heard = session.map(|session| session.request.incarnation_id);
-    view.registered_by_itself(id).is_some_and(|it| !it.fenced && heard != Some(it.incarnation_id))
-}
 
 /// The change to write now, by the table above.
 pub(super) fn retire_previous_run(planned: PlannedChange, view: &ClusterView<'_>) -> Option<PlannedChange> {

@@ -681,16 +681,45 @@ fn a_broker_is_unheard_until_this_leader_has_had_a_heartbeat_of_its_registered_r
 }
 
 #[test]
-fn a_session_has_the_znode_that_existed_at_its_last_heartbeat() {
-    let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
-    world.ask(kraft_request(1, 1)).unwrap();
-    world.settle();
-    let znode = |world: &World| world.sessions.live(NodeId(1)).unwrap().znode;
-    world.come(1, 5);
-    assert_eq!(znode(&world), None, "the znode may be another run's");
-    world.beat(1, heartbeat(world.epoch(1))).unwrap();
-    world.come(1, 9);
-    assert_eq!(znode(&world), Some(metadata_core::brokers::BrokerIncarnation::Znode { czxid: 5 }));
+fn the_registered_run_is_current_only_while_nothing_suggests_a_restart() {
+    use RunState::{Current, Ended, Unheard};
+    type Event = fn(&mut World);
+    let beat: Event = |world| _ = world.beat(1, heartbeat(world.epoch(1)));
+    let new_znode: Event = |world| world.come(1, 9);
+    let no_znode: Event = |world| world.watched = None;
+    let new_leader: Event = |world| world.sessions = BrokerSessions::new();
+    let expiry: Event = |world| world.sessions.expire(NodeId(1));
+    let other_process: Event = |world| drop(world.ask(zk_request(1, 2)));
+    let histories: [(&str, &[Event], [RunState; 2]); 10] = [
+        ("nothing", &[], [Current, Current]),
+        ("ZooKeeper can't be read", &[no_znode], [Current, Current]),
+        ("a new leader", &[new_leader], [Current, Unheard]),
+        ("which hears it", &[new_leader, beat], [Current, Current]),
+        ("a new znode", &[new_znode], [Ended, Unheard]),
+        ("which the same process has created", &[new_znode, beat], [Ended, Current]),
+        ("another process asks", &[other_process], [Ended, Unheard]),
+        ("while this one lives", &[other_process, beat], [Ended, Current]),
+        ("a session expires", &[expiry], [Current, Ended]),
+        ("and there is no znode to go by", &[expiry, no_znode], [Ended, Ended]),
+    ];
+    for (what, events, [from_znode, by_itself]) in histories {
+        for (asks, expected) in [(false, from_znode), (true, by_itself)] {
+            let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
+            world.come(1, 5);
+            if asks {
+                world.ask(zk_request(1, 1)).unwrap();
+            }
+            world.settle();
+            beat(&mut world);
+            world.settle();
+            events.iter().for_each(|event| event(&mut world));
+            let (id, view) = (NodeId(1), world.view());
+            let znode = view.present(id).map(|it| it.incarnation);
+            let state = RunState::of(id, view.registered(id).unwrap(), znode, view.sessions);
+            assert_eq!(state, expected, "{what}; it has asked to be registered: {asks}");
+            assert_eq!((has_run_ended(id, &view), is_unheard(id, &view)), (state == Ended, state != Current), "{what}");
+        }
+    }
 }
 
 #[test]

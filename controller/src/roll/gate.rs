@@ -54,7 +54,11 @@ impl Controller {
             .with_uncompared(&image, &uncompared)
             .waiting_also_for(self.lacks(&left_out))
             .waiting_also_for(
-                unheard.map(|id| format!("broker {id} has not sent this controller a heartbeat yet")).collect(),
+                unheard
+                    .map(|id| {
+                        format!("broker {id} may have been restarted: this controller waits for its next heartbeat")
+                    })
+                    .collect(),
             );
         let turned_away = self.service().map(|service| service.turned_away()).unwrap_or_default();
         let turned_away = turned_away.iter().filter(|(id, _)| report.away.contains(&id.0));

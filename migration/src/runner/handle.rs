@@ -293,7 +293,7 @@ impl MigrationHandle {
         self.registry.brokers_where(image, broker_registry::has_run_ended)
     }
 
-    /// The brokers that are unfenced in `image`, but that this leader has not heard yet
+    /// The brokers that are unfenced in `image`, but may have been restarted since they were registered
     /// ([`broker_registry::is_unheard`]).
     pub fn unheard_brokers(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
         self.registry.brokers_where(image, broker_registry::is_unheard)

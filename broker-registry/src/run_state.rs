@@ -1,0 +1,76 @@
+//! Whether the log's registration of a broker belongs to the process that runs now.
+//!
+//! A restart does not show in the log at once, and a session can outlast its process. Whatever trusts a registration, because it
+//! keeps the broker in an ISR or counts it as a good replica, asks here.
+
+use metadata_core::brokers::BrokerIncarnation;
+use metadata_core::id::NodeId;
+use metadata_core::image::BrokerRegistration;
+
+use crate::incarnation::watched_czxid;
+use crate::sessions::BrokerSessions;
+use crate::view::ClusterView;
+
+/// What is known of the run of a broker that the log has registered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RunState {
+    /// Nothing suggests that the broker has been restarted since.
+    Current,
+    /// It may have died, although its session has not expired. Its next heartbeat would show that it lives.
+    Unheard,
+    /// It is over.
+    Ended,
+}
+
+impl RunState {
+    /// Judges the registration of broker `id`. `znode` is the run that is in `/brokers/ids`, if one is known to be.
+    ///
+    /// | registered | and, whichever applies first | state |
+    /// | --- | --- | --- |
+    /// | either way | another process has a session | ended |
+    /// | from a znode | that znode is there | current |
+    /// | from a znode | another one is there | ended |
+    /// | either way | its session has expired | ended |
+    /// | by itself | this leader has not heard it | unheard |
+    /// | by itself | since its last heartbeat another process has asked to be registered, or a new znode has appeared | unheard |
+    /// | either way | otherwise | current |
+    ///
+    /// A new znode does not end a run that has registered by itself, because a broker also creates one after it has lost its
+    /// ZooKeeper session.
+    pub fn of(
+        id: NodeId,
+        registered: &BrokerRegistration,
+        znode: Option<BrokerIncarnation>,
+        sessions: &BrokerSessions,
+    ) -> Self {
+        let session = sessions.live(id);
+        if session.is_some_and(|session| session.request.incarnation_id != registered.incarnation_id) {
+            return Self::Ended;
+        }
+        let is_heard =
+            session.is_some_and(|session| znode.is_none() || znode == session.znode) && !sessions.is_challenged(id);
+        match (watched_czxid(registered.incarnation_id), znode) {
+            (Some(czxid), Some(znode)) if znode == (BrokerIncarnation::Znode { czxid }) => Self::Current,
+            (Some(_), Some(_)) => Self::Ended,
+            _ if sessions.has_expired(id) => Self::Ended,
+            (None, _) if !is_heard => Self::Unheard,
+            _ => Self::Current,
+        }
+    }
+
+    fn in_view(id: NodeId, view: &ClusterView<'_>) -> Option<Self> {
+        let znode = view.present(id).filter(|presence| presence.malformed.is_none());
+        Some(Self::of(id, view.registered(id)?, znode.map(|presence| presence.incarnation), view.sessions))
+    }
+}
+
+/// Whether the registered run of a broker is [`RunState::Ended`]. Such a broker must not stay a leader or in sync, even if its
+/// id is in `/brokers/ids`.
+pub fn has_run_ended(id: NodeId, view: &ClusterView<'_>) -> bool {
+    RunState::in_view(id, view) == Some(RunState::Ended)
+}
+
+/// Whether a broker is unfenced, although its registered run is not [`RunState::Current`]. It must not count as a good replica.
+pub fn is_unheard(id: NodeId, view: &ClusterView<'_>) -> bool {
+    view.registered(id).is_some_and(|it| !it.fenced) && RunState::in_view(id, view) != Some(RunState::Current)
+}
