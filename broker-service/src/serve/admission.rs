@@ -52,9 +52,10 @@ pub(super) struct Admission {
 
 /// Whether a broker may have the log. Tools ask without an id.
 pub(super) fn may_read(image: &MetadataImage, id: NodeId) -> bool {
-    let is_migrating =
-        matches!(image.zk_migration_state(), ZkMigrationState::PreMigration | ZkMigrationState::Migration);
-    id.0 < 0 || !is_migrating || image.cluster().broker(id).is_some_and(|it| !it.is_migrating_zk_broker)
+    // Only its first records say whether a log is for a migration, and a request that waits for them would get them.
+    let may_be_migrating = image.features().metadata_version().is_none()
+        || matches!(image.zk_migration_state(), ZkMigrationState::PreMigration | ZkMigrationState::Migration);
+    id.0 < 0 || !may_be_migrating || image.cluster().broker(id).is_some_and(|it| !it.is_migrating_zk_broker)
 }
 
 /// Applies the table to a registration in KRaft mode. `has_a_log` is `None` if the broker has not asked for the log.
@@ -183,6 +184,7 @@ mod tests {
             assert_eq!(may_read(&image, NodeId(7)), expected, "{state} {entry:?}");
             assert!(may_read(&image, NodeId::NONE));
         }
+        assert!(!may_read(&MetadataImage::empty(), NodeId(7)), "its first records may begin a migration");
     }
 
     #[test]

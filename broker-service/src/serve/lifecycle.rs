@@ -74,6 +74,8 @@ impl Lifecycle {
         let leader = self.writer.leads().await.map_err(KafkaError::code)?;
         let request = asked(request).map_err(KafkaError::code)?;
         let (id, incarnation_id) = (request.id, request.incarnation_id);
+        // The rules depend on the log's first records, which say whether it is for a migration.
+        self.seen(REGISTERED_WITHIN, |image| image.features().metadata_version()).await.map_err(KafkaError::code)?;
         let admitted = match request.is_migrating_zk_broker {
             true => Ok(()),
             false => self.admission.check_kraft_mode(&self.log.image(), id).await,
