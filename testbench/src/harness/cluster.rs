@@ -100,6 +100,23 @@ impl<'a> Cluster<'a> {
         Ok(Self { run, brokers, controllers, zookeeper, operator, client })
     }
 
+    /// Gives the brokers Kafka's migration settings for their next start. The controllers then take over without `go`.
+    pub(crate) fn use_migration_settings(&mut self) {
+        self.controllers.among_brokers = None;
+        for Broker { settings, .. } in &mut self.brokers {
+            settings.set("zookeeper.metadata.migration.enable", true);
+            settings.set("controller.listener.names", "CONTROLLER");
+            settings.set("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT");
+            settings.set("controller.quorum.voters", &self.controllers.voters);
+        }
+    }
+
+    /// Starts these brokers at the same time, and waits until every broker is in sync.
+    pub(crate) async fn start_together(&mut self, ids: &[usize]) -> Result<(), Failure> {
+        ids.iter().try_for_each(|id| self.brokers[*id].launch())?;
+        self.wait_until_in_sync().await
+    }
+
     /// Starts all brokers at the same time, and waits until they know each other.
     pub(crate) async fn start_brokers(&mut self) -> Result<(), Failure> {
         self.run.step("the brokers start in ZooKeeper mode");
@@ -146,6 +163,11 @@ impl<'a> Cluster<'a> {
     /// Whether `status` says that the controllers write every change to ZooKeeper.
     pub(crate) async fn dual_writes(&self) -> bool {
         self.operator.status().await["driver_state"] == "DUAL_WRITE"
+    }
+
+    /// Whether one of the brokers is the controller.
+    pub(crate) async fn is_governed_by_broker(&self) -> bool {
+        self.zookeeper.controller().await.is_some_and(|id| id < FIRST_CONTROLLER)
     }
 
     /// Starts the controllers, runs `go`, and waits until the ISRs that it has shrunk are complete again.
@@ -220,9 +242,8 @@ impl<'a> Cluster<'a> {
         self.operator.require(&["wait", "--broker", &id.to_string(), "--within", &within]).await.map(drop)
     }
 
-    /// Starts a broker that is down in KRaft mode, with a file that an operator has written without `next`. Checks that it
-    /// gives up with all its replicas, and that a controller logs the `reason`. Returns whether that was so.
-    pub(crate) async fn check_turned_away(&mut self, id: usize, reason: &str) -> Result<bool, Failure> {
+    /// Launches a broker that is down in KRaft mode, with a file that an operator has written without `next`.
+    pub(crate) fn launch_by_hand(&mut self, id: usize) -> Result<(), Failure> {
         let broker = &mut self.brokers[id];
         let mut file = Properties::new()
             .with("process.roles", "broker")
@@ -235,7 +256,14 @@ impl<'a> Cluster<'a> {
             .filter(|(key, _)| !key.starts_with("zookeeper."))
             .for_each(|(key, it)| file.set(key, it));
         file.write(&broker.kraft_mode_file()).map_err(Failure::unwritten(&broker.kraft_mode_file()))?;
-        let has_started = broker.start_in_kraft_mode().await.is_ok();
+        broker.launch_in_kraft_mode()
+    }
+
+    /// Checks that a broker from [`Self::launch_by_hand`] gives up with all its replicas, and that a controller logs the
+    /// `reason`. Returns whether that was so.
+    pub(crate) async fn check_turned_away(&mut self, id: usize, reason: &str) -> Result<bool, Failure> {
+        let broker = &mut self.brokers[id];
+        let has_started = broker.wait_until_started().await.is_ok();
         let (strays, is_named) = (broker.strays()?, self.controllers.has_logged(reason));
         let seen = format!("it {}; set aside: {strays:?}", if has_started { "runs" } else { "has given up" });
         let promise = "it is turned away, with a reason, and has set no replica aside";

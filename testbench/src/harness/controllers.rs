@@ -1,4 +1,4 @@
-//! Our controllers: `migrate --one-restart`, each a process.
+//! Our controllers: `migrate`, each a process.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -29,8 +29,8 @@ pub(crate) struct Controllers {
     program: PathBuf,
     /// Their addresses for brokers in KRaft mode.
     pub(crate) voters: Voters,
-    /// Their addresses for brokers in ZooKeeper mode, with the host name `localhost`.
-    among_brokers: Voters,
+    /// Their addresses of `--one-restart`, with the host name `localhost`; `None` if the brokers have migration settings.
+    pub(super) among_brokers: Option<Voters>,
     fleet: Option<Fleet>,
 }
 
@@ -47,7 +47,7 @@ impl Controllers {
             link,
             program: run.program.clone(),
             voters: Voters(addresses("127.0.0.1")?),
-            among_brokers: Voters(addresses("localhost")?),
+            among_brokers: Some(Voters(addresses("localhost")?)),
             fleet: None,
         })
     }
@@ -62,13 +62,14 @@ impl Controllers {
         self.kill();
         let file = self.file();
         self.settings.write(&file).map_err(Failure::unwritten(&file))?;
-        let (file, among_brokers) = (file.display().to_string(), self.among_brokers.to_string());
-        let usual = ["--zookeeper-config", &file, "--one-restart", &among_brokers, "--listen-metrics", "127.0.0.1:0"];
+        let (file, among_brokers) = (file.display().to_string(), self.among_brokers.as_ref().map(Voters::to_string));
+        let mut usual = vec!["--zookeeper-config", &file, "--listen-metrics", "127.0.0.1:0", "--verbose"];
+        usual.extend(among_brokers.iter().flat_map(|addresses| ["--one-restart", addresses]));
         self.fleet = Some(Fleet::start(FleetSpec {
             program: self.program.clone(),
             folder: self.folder.clone(),
             ids: self.voters.0.keys().copied().collect(),
-            arguments: usual.iter().chain(&["--verbose"]).chain(flags).map(|&it| it.to_owned()).collect(),
+            arguments: usual.iter().chain(flags).map(|&it| it.to_owned()).collect(),
             brokers: Some(self.voters.clone()),
         })?);
         Ok(())

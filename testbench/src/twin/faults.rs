@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::history::{BROKERS, Fault, Stage};
 use super::request::Request;
 use super::side::Side;
-use crate::harness::{FIRST_CONTROLLER, until};
+use crate::harness::until;
 use crate::kafka::PartitionSeen;
 
 /// How long a broker in KRaft mode takes to tell its controller on which disk a replica is (`AssignmentsManager`).
@@ -197,7 +197,7 @@ impl Side<'_> {
     }
 
     pub(super) async fn wait_until_a_broker_is_controller(&self) -> Result<(), Failure> {
-        let is_a_broker = async || self.cluster.zookeeper.controller().await.is_some_and(|id| id < FIRST_CONTROLLER);
+        let is_a_broker = async || self.cluster.is_governed_by_broker().await;
         until("a broker is the controller", is_a_broker).await
     }
 

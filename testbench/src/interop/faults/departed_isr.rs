@@ -33,7 +33,7 @@ struct Losses {
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::prepare(run, Setup::brokers(3)).await?;
     cluster.brokers[0].start().await?;
-    start_together(&mut cluster, &REPLICAS).await?;
+    cluster.start_together(&REPLICAS).await?;
     let kafkas = depart_in_each_way(run, &mut cluster, "before").await?;
     cluster.take_over().await?;
     let ours = depart_in_each_way(run, &mut cluster, "after").await?;
@@ -74,12 +74,7 @@ async fn depart(run: &Run, cluster: &mut Cluster<'_>, prefix: &str, brokers: &[u
     let id = cluster.brokers[first].id;
     let leads = async || cluster.client.partition(id, &topics[0], 0).await.is_ok_and(|it| it.leader == Some(id));
     eventually(HEAD_START, leads).await;
-    start_together(cluster, &brokers[1..]).await?;
+    cluster.start_together(&brokers[1..]).await?;
     let [by_first, by_second] = topics.each_ref().map(|topic| cluster.client.write_off_losses(0, topic, 0));
     Ok(Losses { by_first: by_first.await?, by_second: by_second.await? })
-}
-
-async fn start_together(cluster: &mut Cluster<'_>, brokers: &[usize]) -> Result<(), Failure> {
-    brokers.iter().try_for_each(|id| cluster.brokers[*id].launch())?;
-    cluster.wait_until_in_sync().await
 }

@@ -35,6 +35,7 @@ pub(super) async fn run_started_by_hand(run: &Run) -> Result<(), Failure> {
     cluster.operator.require(&["go", "--without-broker", "1"]).await?;
 
     run.step("broker 1 is started in KRaft mode by hand");
+    cluster.launch_by_hand(1)?;
     if !cluster.check_turned_away(1, "its ids were never compared").await? {
         return cluster.check_works().await;
     }

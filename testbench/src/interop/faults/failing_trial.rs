@@ -10,7 +10,7 @@ use std::time::Duration;
 use controller::failure::Failure;
 use tokio::time::sleep;
 
-use crate::harness::{Cluster, FIRST_CONTROLLER, Firewall, Run, Setup};
+use crate::harness::{Cluster, Firewall, Run, Setup};
 
 const REPLICAS: [&[i32]; 3] = [&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]];
 const MIN_INSYNC_REPLICAS: usize = 2;
@@ -46,7 +46,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         trial = cluster.operator.run(&["go", "--trial", "1", "--within", WITHIN]) => trial?,
         never = keep_writing(&cluster, &mut seen) => match never {},
     };
-    let is_given_back = cluster.zookeeper.controller().await.is_some_and(|id| id < FIRST_CONTROLLER);
+    let is_given_back = cluster.is_governed_by_broker().await;
     let has_failed = trial.was_refused() && trial.text.contains("broker 2") && is_given_back;
     run.check("the trial fails, names the broker, and gives the role back", has_failed, &trial);
     let WriterExperience { acknowledged, refused, isr_sizes, moved } = seen;

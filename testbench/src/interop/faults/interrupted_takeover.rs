@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 
-use crate::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, eventually, until};
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
 
 /// The broker that loses power.
 const LEADER: usize = 1;
@@ -66,13 +66,12 @@ async fn interrupt(run: &Run, interruption: Interruption) -> Result<(), Failure>
     }
     cluster.controllers.link.heal();
     cluster.controllers.link.proxy.set_delay(SLOW_ANSWER);
-    let is_given_back = async || cluster.zookeeper.controller().await.is_some_and(|id| id < FIRST_CONTROLLER);
     let mut during_copy = BTreeSet::new();
     until("the brokers have a controller", async || {
         let health = cluster.health().await.filter(|(_, body)| body.contains("ZK_MIGRATION"));
         // The log is in state MIGRATION a moment before the driver leaves its state, and has a lag from then on.
         during_copy.extend(health.filter(|(_, body)| body.contains(r#""lag_records":null"#)).map(|(status, _)| status));
-        cluster.dual_writes().await || is_given_back().await
+        cluster.dual_writes().await || cluster.is_governed_by_broker().await
     })
     .await?;
     cluster.controllers.link.proxy.set_delay(Duration::ZERO);

@@ -75,6 +75,11 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "lagging-rollback", labels: &["C2"], run: |run| Box::pin(unseen_restart::run_with_backlog(run)) },
     Scenario { name: "deleted-marker", labels: &["C2"], run: |run| Box::pin(unseen_restart::run_without_marker(run)) },
     Scenario {
+        name: "lasting-session",
+        labels: &["C2"],
+        run: |run| Box::pin(unseen_restart::run_with_migration_settings(run)),
+    },
+    Scenario {
         name: "kafkas-failover",
         labels: &["C2"],
         run: |run| Box::pin(unseen_restart::run_with_kafkas_failover(run)),
@@ -90,6 +95,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "down-at-go", labels: &["C7"], run: |run| Box::pin(down_at_go::run(run)) },
     Scenario { name: "started-by-hand", labels: &["C7"], run: |run| Box::pin(down_at_go::run_started_by_hand(run)) },
     Scenario { name: "started-before-go", labels: &["C7"], run: |run| Box::pin(wrong_moment::run_before_go(run)) },
+    Scenario { name: "empty-log", labels: &["C7"], run: |run| Box::pin(wrong_moment::run_before_first_records(run)) },
     Scenario { name: "second-attempt", labels: &["C7"], run: |run| Box::pin(wrong_moment::run_second_attempt(run)) },
     Scenario { name: "emptied-directory", labels: &["C7"], run: |run| Box::pin(emptied_directory::run(run)) },
     Scenario { name: "failing-trial", labels: &["C8"], run: |run| Box::pin(failing_trial::run(run)) },
@@ -178,6 +184,7 @@ mod tests {
             "blind-rollback",
             "lagging-rollback",
             "deleted-marker",
+            "lasting-session",
             "kafkas-failover",
         ];
         assert_eq!(chosen(&["c2", "failed-disk", "C1"], true), of_c1_and_c2);

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use controller::failure::Failure;
 use kafka_protocol::messages::{AllocateProducerIdsRequest, InitProducerIdRequest};
 
-use crate::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, accepted, eventually, until};
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, accepted, eventually, until};
 use crate::kafka::KafkaConnection;
 
 /// A broker has at most two blocks of 1,000 ids (`RPCProducerIdManager`), so it must ask for another to hand out these.
@@ -24,7 +24,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.step("rollback, whose answer is lost");
     cluster.controllers.link.proxy.isolate_after_deletion("/migration");
     let rollback = cluster.operator.spawn(&["rollback"])?;
-    let is_a_broker = async || cluster.zookeeper.controller().await.is_some_and(|id| id < FIRST_CONTROLLER);
+    let is_a_broker = async || cluster.is_governed_by_broker().await;
     until("a broker is the controller", is_a_broker).await?;
     cluster.controllers.link.cut();
     let rollback = rollback.finish().await?;

@@ -9,7 +9,7 @@ use serde_json::json;
 use store_zk::client::ZkOp;
 use store_zk::znode::path;
 
-use crate::harness::{Cluster, CommandOutput, FIRST_CONTROLLER, Run, Setup, until};
+use crate::harness::{Cluster, CommandOutput, Run, Setup, until};
 
 /// The broker that loses power.
 const LEADER: usize = 1;
@@ -24,17 +24,24 @@ enum Blindness {
     Dead,
     /// This broker is the controller, and is paused.
     PausedBroker(usize),
+    /// The broker has migration settings, and is back before its session with the controllers expires. This other broker
+    /// leaves the ISR meanwhile, so a request waits for the dead run.
+    LastingSession(usize),
 }
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
     cluster.fill_topic("first", &[&[1, 0]], 500).await?;
     cluster.take_over().await?;
-    lose_power(run, &mut cluster, "first", Blindness::Dead).await?;
+    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    cluster.start_controllers().await?;
+    check_follower_leads(run, &cluster, "first").await?;
     if !run.quick {
         cluster.move_to_kraft_mode(0, &[]).await?;
         cluster.fill_topic("second", &[&[1, 0]], 500).await?;
-        lose_power(run, &mut cluster, "second", Blindness::CutOffFromZooKeeper).await?;
+        restart_unseen(run, &mut cluster, "second", Blindness::CutOffFromZooKeeper).await?;
+        cluster.controllers.link.heal();
+        check_follower_leads(run, &cluster, "second").await?;
     }
     cluster.check_health().await;
     Ok(())
@@ -76,16 +83,56 @@ pub(super) async fn run_with_backlog(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
     cluster.fill_topic("first", &[&[1, 2]], 500).await?;
     cluster.take_over().await?;
-    cluster.pause_until_out_of_sync(2, "first").await?;
-    let state = path::partition_state("first", PartitionId(0));
+    hide_isr_from_zookeeper(run, &mut cluster, "first").await?;
+    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    check_refusal_and_advice(run, &mut cluster).await
+}
+
+/// The brokers have migration settings, and their sessions with the controllers last longer than a restart. Until such a broker
+/// is registered again, it takes every request that was meant for its previous run.
+pub(super) async fn run_with_migration_settings(run: &Run) -> Result<(), Failure> {
+    let setup = Setup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000");
+    let mut cluster = Cluster::prepare(run, setup.setting("broker.session.timeout.ms", "40000")).await?;
+    cluster.use_migration_settings();
+    cluster.start_brokers().await?;
+    cluster.fill_topic("first", &[&[1, 0]], 500).await?;
+    cluster.start_controllers().await?;
+    until("the controllers have taken over", async || cluster.dual_writes().await).await?;
+    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    cluster.start_controllers().await?;
+    cluster.wait_until_in_sync().await?;
+    check_follower_leads(run, &cluster, "first").await?;
+
+    cluster.fill_topic("second", &[&[1, 0, 2]], 500).await?;
+    restart_unseen(run, &mut cluster, "second", Blindness::LastingSession(2)).await?;
+    cluster.start_together(&[2]).await?;
+    check_follower_leads(run, &cluster, "second").await?;
+
+    cluster.fill_topic("third", &[&[1, 2]], 500).await?;
+    hide_isr_from_zookeeper(run, &mut cluster, "third").await?;
+    restart_unseen(run, &mut cluster, "third", Blindness::CutOffFromZooKeeper).await?;
+    cluster.controllers.link.heal();
+    let state = path::partition_state("third", PartitionId(0));
+    let is_shared =
+        async || matches!(cluster.zookeeper.get(&state).await, Ok(Some(it)) if it["isr"] != json!([LEADER]));
+    until("ZooKeeper has the log's ISR, which now looks newer than the restart", is_shared).await?;
+    until("the controllers write to ZooKeeper again", async || cluster.dual_writes().await).await?;
+    let next = cluster.next(2, &[]).await?;
+    let is_named = next.was_refused() && next.text.contains("broker 1 may have been restarted");
+    run.check("`next` refuses to restart the last good replica", is_named, &next);
+    check_refusal_and_advice(run, &mut cluster).await
+}
+
+/// Leaves a topic on brokers 1 and 2 with both in the log's ISR, and only the leader in ZooKeeper's.
+async fn hide_isr_from_zookeeper(run: &Run, cluster: &mut Cluster<'_>, topic: &str) -> Result<(), Failure> {
+    cluster.pause_until_out_of_sync(2, topic).await?;
+    let state = path::partition_state(topic, PartitionId(0));
     let is_alone = async || matches!(cluster.zookeeper.get(&state).await, Ok(Some(it)) if it["isr"] == json!([LEADER]));
     until("ZooKeeper has that ISR", is_alone).await?;
     run.step("the controllers lose ZooKeeper, and broker 2 returns to the ISR");
     cluster.controllers.link.cut();
     cluster.brokers[2].signal("CONT")?;
-    cluster.wait_until_in_sync().await?;
-    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
-    check_refusal_and_advice(run, &mut cluster).await
+    cluster.wait_until_in_sync().await
 }
 
 /// The operator has also deleted `/migration`, as a rollback by hand begins: once before the copy, and once after it.
@@ -102,8 +149,8 @@ pub(super) async fn run_without_marker(run: &Run) -> Result<(), Failure> {
     cluster.controllers.link.heal();
     cluster.controllers.launch(&[])?;
     let has_refused = || cluster.controllers.has_logged(NAMES_THE_RESTART);
-    let is_given_back = async || cluster.zookeeper.controller().await.is_some_and(|id| id < FIRST_CONTROLLER);
-    until("it decides", async || has_refused() || is_given_back().await || cluster.dual_writes().await).await?;
+    until("it decides", async || has_refused() || cluster.is_governed_by_broker().await || cluster.dual_writes().await)
+        .await?;
     if !run.check("it neither copies nor gives the role back", has_refused(), "see its log") {
         return cluster.check_works().await;
     }
@@ -128,8 +175,7 @@ pub(super) async fn run_with_kafkas_failover(run: &Run) -> Result<(), Failure> {
     const CONTROLLER: usize = 2;
     let mut cluster = Cluster::prepare(run, Setup::brokers(3)).await?;
     cluster.brokers[CONTROLLER].start().await?;
-    cluster.brokers[..CONTROLLER].iter_mut().try_for_each(|broker| broker.launch())?;
-    cluster.wait_until_in_sync().await?;
+    cluster.start_together(&[0, 1]).await?;
     cluster.fill_topic("first", &[&[1, 0]], 500).await?;
     restart_unseen(run, &mut cluster, "first", Blindness::PausedBroker(CONTROLLER)).await?;
     cluster.brokers[CONTROLLER].kill(&cluster.zookeeper).await?;
@@ -157,13 +203,7 @@ async fn check_refusal_and_advice(run: &Run, cluster: &mut Cluster<'_>) -> Resul
     cluster.check_works().await
 }
 
-async fn lose_power(run: &Run, cluster: &mut Cluster<'_>, topic: &str, blindness: Blindness) -> Result<(), Failure> {
-    restart_unseen(run, cluster, topic, blindness).await?;
-    match blindness {
-        Blindness::Dead => cluster.start_controllers().await?,
-        Blindness::CutOffFromZooKeeper => cluster.controllers.link.heal(),
-        Blindness::PausedBroker(id) => cluster.brokers[id].signal("CONT")?,
-    }
+async fn check_follower_leads(run: &Run, cluster: &Cluster<'_>, topic: &str) -> Result<(), Failure> {
     until("the controllers write to ZooKeeper again", async || cluster.dual_writes().await).await?;
     cluster.check_works().await?;
     let after = cluster.client.partition(0, topic, 0).await.map_err(Failure::failed)?;
@@ -197,10 +237,14 @@ async fn restart_unseen(
             run.step(format_args!("broker {id}, the controller, stops answering"));
             cluster.brokers[id].signal("STOP")?;
         }
+        Blindness::LastingSession(_) => {}
     }
     run.step(format_args!("broker {LEADER} loses power and the last 500 messages of {topic}-0, and starts again"));
     cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;
     synced_end.truncate()?;
+    if let Blindness::LastingSession(follower) = blindness {
+        cluster.brokers[follower].stop().await?;
+    }
     cluster.brokers[LEADER].launch()?;
     let znode = cluster.brokers[LEADER].znode();
     until("the broker is back in ZooKeeper", async || cluster.zookeeper.has(&znode).await).await

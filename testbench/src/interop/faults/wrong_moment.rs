@@ -2,6 +2,8 @@
 //!
 //! It sets aside every replica that its first metadata lacks, before it is even registered.
 
+use std::time::Duration;
+
 use controller::failure::Failure;
 
 use crate::harness::{Cluster, Run, Setup, until};
@@ -14,8 +16,32 @@ pub(super) async fn run_before_go(run: &Run) -> Result<(), Failure> {
 
     run.step("broker 0 is restarted in KRaft mode before `go`");
     cluster.brokers[0].stop().await?;
-    cluster.check_turned_away(0, "the metadata has not been copied yet").await?;
+    cluster.launch_by_hand(0)?;
+    check_turned_away_before_copy(run, &mut cluster).await
+}
 
+/// The controller has only just started and ZooKeeper is slow, so the log has no records yet when the broker asks for them.
+pub(super) async fn run_before_first_records(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(1)).await?;
+    cluster.fill_topic("orders", &[&[0]], 100).await?;
+    cluster.brokers[0].stop().await?;
+
+    run.step("ZooKeeper is slow, and the controller will lose it before it has written its first records");
+    cluster.controllers.link.proxy.set_delay(Duration::from_secs(1));
+    cluster.start_controllers().await?;
+    cluster.controllers.link.cut();
+    run.step("broker 0 is started in KRaft mode");
+    cluster.launch_by_hand(0)?;
+    cluster.brokers[0].wait_for_log("Completed transition to FollowerState").await?;
+    let is_empty = !cluster.controllers.has_logged("WAIT_FOR_BROKERS");
+    run.check("it asks for the log before that has records", is_empty, "see the controller's log");
+    cluster.controllers.link.proxy.set_delay(Duration::ZERO);
+    cluster.controllers.link.heal();
+    check_turned_away_before_copy(run, &mut cluster).await
+}
+
+async fn check_turned_away_before_copy(run: &Run, cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+    cluster.check_turned_away(0, "the metadata has not been copied yet").await?;
     run.step("broker 0 starts in ZooKeeper mode, as the refusal advises");
     cluster.brokers[0].start().await?;
     until("it knows its topic", async || cluster.client.partition(0, "orders", 0).await.is_ok()).await?;
@@ -34,7 +60,7 @@ pub(super) async fn run_second_attempt(run: &Run) -> Result<(), Failure> {
     cluster.brokers[0].start().await?;
     cluster.wait_until_in_sync().await?;
     cluster.operator.require(&["rollback"]).await?;
-    until("a broker is the controller", async || cluster.zookeeper.controller().await.is_some_and(|id| id < 2)).await?;
+    until("a broker is the controller", async || cluster.is_governed_by_broker().await).await?;
     cluster.fill_topic("new", &[&[0]], 100).await?;
     cluster.take_over().await?;
     let next = cluster.next_with_patience(0, &["--despite-partitions"]).await?;
@@ -42,6 +68,7 @@ pub(super) async fn run_second_attempt(run: &Run) -> Result<(), Failure> {
 
     run.step("broker 0 is restarted in KRaft mode all the same");
     cluster.brokers[0].stop().await?;
+    cluster.launch_by_hand(0)?;
     if !cluster.check_turned_away(0, "a metadata log from an earlier attempt").await? {
         return cluster.check_works().await;
     }
