@@ -47,11 +47,13 @@ struct Applicant {
 /// Applies this module's rules.
 pub(super) struct Admission {
     uncompared: CurrentBrokers,
+    /// The brokers that are known to be in `/brokers/ids`.
+    in_zookeeper: CurrentBrokers,
     applicants: Mutex<BTreeMap<NodeId, Applicant>>,
 }
 
-/// Whether a broker may have the log. Tools ask without an id.
-pub(super) fn may_read(image: &MetadataImage, id: NodeId) -> bool {
+/// Whether the registered run of a broker may have the log. Tools ask without an id.
+fn may_read(image: &MetadataImage, id: NodeId) -> bool {
     // Only its first records say whether a log is for a migration, and a request that waits for them would get them.
     let may_be_migrating = image.features().metadata_version().is_none()
         || matches!(image.zk_migration_state(), ZkMigrationState::PreMigration | ZkMigrationState::Migration);
@@ -83,8 +85,15 @@ fn check_kraft_mode(
 }
 
 impl Admission {
-    pub(super) fn new(uncompared: CurrentBrokers) -> Self {
-        Self { uncompared, applicants: Mutex::default() }
+    pub(super) fn new(uncompared: CurrentBrokers, in_zookeeper: CurrentBrokers) -> Self {
+        Self { uncompared, in_zookeeper, applicants: Mutex::default() }
+    }
+
+    /// Whether the process that asks as this broker gets the log. One that has gone back to ZooKeeper mode asks before its
+    /// registration has replaced that of its run in KRaft mode, but only after it has created its znode.
+    pub(super) fn may_fetch(&self, image: &MetadataImage, id: NodeId) -> bool {
+        let is_fenced = image.cluster().broker(id).is_some_and(|it| it.fenced);
+        may_read(image, id) && !(is_fenced && (self.in_zookeeper)().contains(&id))
     }
 
     fn applicants(&self) -> MutexGuard<'_, BTreeMap<NodeId, Applicant>> {
@@ -188,6 +197,15 @@ mod tests {
     }
 
     #[test]
+    fn a_broker_that_has_gone_back_does_not_get_the_log_of_its_run_in_kraft_mode() {
+        let admission = Admission::new(Arc::new(BTreeSet::new), Arc::new(|| [NodeId(7)].into()));
+        for (id, expected) in [(7, false), (8, true)] {
+            let stopped = image(Migration, [RegisterBrokerRecord { fenced: true, ..broker(id) }.into()]);
+            assert_eq!(admission.may_fetch(&stopped, NodeId(id)), expected, "broker {id}");
+        }
+    }
+
+    #[test]
     fn a_broker_that_would_set_replicas_aside_is_not_registered_in_kraft_mode() {
         let (empty, full) = (Some(false), Some(true));
         for (what, id, state, entry, has_a_log, is_uncompared, expected) in [
@@ -217,7 +235,7 @@ mod tests {
 
     #[test]
     fn a_foreign_log_is_reported_until_the_broker_comes_without_it() {
-        let (admission, id) = (Admission::new(Arc::new(BTreeSet::new)), NodeId(7));
+        let (admission, id) = (Admission::new(Arc::new(BTreeSet::new), Arc::new(BTreeSet::new)), NodeId(7));
         let image = cluster(Migration, 7, Entry::InZooKeeperMode);
         admission.note_fetch(&image, id, true);
         assert_eq!(admission.refusals(), [(id, LogOfAnotherAttempt)].into());
@@ -230,7 +248,7 @@ mod tests {
         for (has_a_log, expected) in
             [(Some(false), None), (Some(true), Some(LogOfAnotherAttempt)), (None, Some(LogNotAskedFor))]
         {
-            let (admission, id) = (Admission::new(Arc::new(BTreeSet::new)), NodeId(7));
+            let (admission, id) = (Admission::new(Arc::new(BTreeSet::new), Arc::new(BTreeSet::new)), NodeId(7));
             let image = cluster(Migration, 7, Entry::InZooKeeperMode);
             admission.note_fetch(&image, id, false);
             sleep(Duration::from_secs(10)).await;

@@ -164,7 +164,9 @@ impl BrokerService {
         writer: MetadataWriter,
         options: ServeOptions,
     ) -> Self {
-        let admission = Arc::new(Admission::new(Arc::clone(&options.uncompared)));
+        let watched = migration.brokers_in_zookeeper();
+        let in_zookeeper = Arc::new(move || watched.borrow().iter().flat_map(|it| it.keys().copied()).collect());
+        let admission = Arc::new(Admission::new(Arc::clone(&options.uncompared), in_zookeeper));
         let observing = Observing::new(Arc::clone(&log), Arc::clone(&admission), &options);
         let log: Arc<dyn MetadataLog> = log;
         Self {

@@ -36,7 +36,7 @@ use store_kraft::fetch::{Fetched, FollowerEnd, ObservedLog, SnapshotPiece};
 use store_kraft::log::SnapshotId;
 use tokio::time::{Instant, timeout_at};
 
-use super::admission::{Admission, may_read};
+use super::admission::Admission;
 use super::{Advertised, ServeOptions, now};
 use crate::convert::{broker, node, text, to_kafka, topic_name};
 use crate::error::KafkaError;
@@ -191,7 +191,7 @@ impl Observing {
             Err(refusal) => return refused(refusal),
         };
         let mut seen = Offset::ZERO;
-        while !may_read(&self.log.image(), replica) {
+        while !self.admission.may_fetch(&self.log.image(), replica) {
             match timeout_at(until, self.log.committed(seen)).await {
                 Ok(Ok(end_offset)) if Instant::now() < until => seen = end_offset,
                 _ => return leads(data, now),

@@ -69,10 +69,12 @@ pub(crate) fn leftover_metadata_logs(broker: &BrokerConfig) -> Vec<(String, Stri
         .map(|dir| dir.join(PARTITION_DIR))
         .filter(|log| if is_migrating { has_records(log) } else { log.exists() })
         .collect();
+    // With migration settings it has the directory open, and shuts down at the next election if that is gone.
+    let when = if is_migrating { "is stopped" } else { "does not run in KRaft mode" };
     let removed = |log: &PathBuf| {
         let reason =
             format!("{} is left from an earlier attempt, so the controllers would turn the broker away", log.display());
-        (reason, format!("as the broker's user, while it does not run in KRaft mode: rm -r {}", quoted(log)))
+        (reason, format!("as the broker's user, while it {when}: rm -r {}", quoted(log)))
     };
     logs.iter().map(removed).collect()
 }
@@ -140,6 +142,7 @@ mod tests {
             fs::write(root.path().join(PARTITION_DIR).join("00000000000000000000.log"), content).unwrap();
             assert_eq!(found("zookeeper.metadata.migration.enable=true").len(), count);
         }
+        assert!(found("zookeeper.metadata.migration.enable=true")[0].1.contains("while it is stopped"));
         let (_, step) = found("").remove(0);
         assert!(Command::new("sh").args(["-c", step.split_once(": ").unwrap().1]).status().unwrap().success());
         assert_eq!(found(""), []);
