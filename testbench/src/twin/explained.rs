@@ -244,7 +244,6 @@ mod tests {
             (Stage::TAKEN_OVER, true, "topic t: answer", ["INVALID_REPLICATION_FACTOR", "OK"], true),
             (Stage::TAKEN_OVER, false, "topic t: answer", ["INVALID_REPLICATION_FACTOR", "OK"], false),
             (Stage::TAKEN_OVER, true, "topic t: answer", ["TOPIC_AUTHORIZATION_FAILED", "OK"], false),
-            (Stage::TAKEN_OVER, true, "topic t: answer", ["REASSIGNMENT_IN_PROGRESS", "OK"], false),
             (Stage::TAKEN_OVER, false, "topic t: answer", ["TOPIC_AUTHORIZATION_FAILED", "INVALID_CONFIG"], false),
             (
                 Stage::Upgraded,
@@ -268,6 +267,16 @@ mod tests {
             let request = question.ends_with("answer").then_some(&creation);
             let explained = explain(&difference, &Circumstances { stage, has_fault, request });
             assert_eq!(explained.is_some(), is_explained, "{stage:?}: {difference}");
+        }
+    }
+
+    #[test]
+    fn only_partitions_may_be_added_during_a_reassignment() {
+        let difference = Difference::between("Java", "topic t: answer", ["REASSIGNMENT_IN_PROGRESS", "OK"]).unwrap();
+        let addition = Request::AddPartitions { topic: "t".to_owned(), total: 2, assignment: Vec::new() };
+        for (request, is_explained) in [(addition, true), (Request::creation("t", Vec::new()), false)] {
+            let circumstances = Circumstances { stage: Stage::TAKEN_OVER, has_fault: false, request: Some(&request) };
+            assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{request:?}");
         }
     }
 }
