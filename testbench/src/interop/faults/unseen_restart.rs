@@ -3,6 +3,8 @@
 //! Kafka does not sync, so the end of the leader's log is lost. If it stays the leader, its followers cut off the same
 //! messages. ZooKeeper's controller compares the brokers' epochs to notice such a restart (`processBrokerChange`).
 
+use std::time::Duration;
+
 use controller::failure::Failure;
 use metadata_core::id::PartitionId;
 use serde_json::json;
@@ -96,8 +98,14 @@ pub(super) async fn run_with_migration_settings(run: &Run) -> Result<(), Failure
     cluster.use_migration_settings();
     cluster.start_brokers().await?;
     cluster.fill_topic("first", &[&[1, 0]], 500).await?;
+    // The brokers then ask before the log has its first records.
+    cluster.controllers.link.proxy.set_delay(Duration::from_millis(300));
     cluster.start_controllers().await?;
+    until("the log has its first records", async || cluster.controllers.has_logged("WAIT_FOR_BROKERS")).await?;
+    cluster.controllers.link.proxy.set_delay(Duration::ZERO);
     until("the controllers have taken over", async || cluster.dual_writes().await).await?;
+    let is_refused = ["registration was refused", "does not get the log"].map(|it| cluster.controllers.has_logged(it));
+    run.check("brokers that were waiting are not refused", is_refused == [false; 2], format_args!("{is_refused:?}"));
     restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
     cluster.start_controllers().await?;
     cluster.wait_until_in_sync().await?;
