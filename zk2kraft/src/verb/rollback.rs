@@ -43,7 +43,7 @@ pub struct Args {
     #[arg(long, default_value_t = ELECTION_SECONDS, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(0..=3600))]
     election_seconds: u64,
 
-    /// Roll back even if brokers run in KRaft mode, which then have no controller, or were restarted without a controller
+    /// Roll back even if brokers run in KRaft mode, which then have no controller, or may have been restarted unnoticed
     #[arg(long)]
     despite_brokers: bool,
 }
