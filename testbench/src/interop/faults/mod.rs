@@ -77,7 +77,12 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "lasting-session",
         labels: &["C2"],
-        run: |run| Box::pin(unseen_restart::run_with_migration_settings(run)),
+        run: |run| Box::pin(unseen_restart::run_with_lasting_session(run)),
+    },
+    Scenario {
+        name: "misleading-session",
+        labels: &["C2"],
+        run: |run| Box::pin(unseen_restart::run_with_misleading_session(run)),
     },
     Scenario {
         name: "kafkas-failover",
@@ -185,6 +190,7 @@ mod tests {
             "lagging-rollback",
             "deleted-marker",
             "lasting-session",
+            "misleading-session",
             "kafkas-failover",
         ];
         assert_eq!(chosen(&["c2", "failed-disk", "C1"], true), of_c1_and_c2);

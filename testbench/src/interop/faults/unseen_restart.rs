@@ -85,27 +85,15 @@ pub(super) async fn run_with_backlog(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
     cluster.fill_topic("first", &[&[1, 2]], 500).await?;
     cluster.take_over().await?;
-    hide_isr_from_zookeeper(run, &mut cluster, "first").await?;
+    hide_isr_from_zookeeper(run, &mut cluster).await?;
     restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
     check_refusal_and_advice(run, &mut cluster).await
 }
 
 /// The brokers have migration settings, and their sessions with the controllers last longer than a restart. Until such a broker
 /// is registered again, it takes every request that was meant for its previous run.
-pub(super) async fn run_with_migration_settings(run: &Run) -> Result<(), Failure> {
-    let setup = Setup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000");
-    let mut cluster = Cluster::prepare(run, setup.setting("broker.session.timeout.ms", "40000")).await?;
-    cluster.use_migration_settings();
-    cluster.start_brokers().await?;
-    cluster.fill_topic("first", &[&[1, 0]], 500).await?;
-    // The brokers then ask before the log has its first records.
-    cluster.controllers.link.proxy.set_delay(Duration::from_millis(300));
-    cluster.start_controllers().await?;
-    until("the log has its first records", async || cluster.controllers.has_logged("WAIT_FOR_BROKERS")).await?;
-    cluster.controllers.link.proxy.set_delay(Duration::ZERO);
-    until("the controllers have taken over", async || cluster.dual_writes().await).await?;
-    let is_refused = ["registration was refused", "does not get the log"].map(|it| cluster.controllers.has_logged(it));
-    run.check("brokers that were waiting are not refused", is_refused == [false; 2], format_args!("{is_refused:?}"));
+pub(super) async fn run_with_lasting_session(run: &Run) -> Result<(), Failure> {
+    let mut cluster = take_over_with_migration_settings(run, &[1, 0]).await?;
     restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
     cluster.start_controllers().await?;
     cluster.wait_until_in_sync().await?;
@@ -114,29 +102,51 @@ pub(super) async fn run_with_migration_settings(run: &Run) -> Result<(), Failure
     cluster.fill_topic("second", &[&[1, 0, 2]], 500).await?;
     restart_unseen(run, &mut cluster, "second", Blindness::LastingSession(2)).await?;
     cluster.start_together(&[2]).await?;
-    check_follower_leads(run, &cluster, "second").await?;
+    check_follower_leads(run, &cluster, "second").await
+}
 
-    cluster.fill_topic("third", &[&[1, 2]], 500).await?;
-    hide_isr_from_zookeeper(run, &mut cluster, "third").await?;
-    restart_unseen(run, &mut cluster, "third", Blindness::CutOffFromZooKeeper).await?;
+/// The same, where only the session of the dead run suggests that all is well: no request fails, and ZooKeeper gets the ISR
+/// after the restart.
+pub(super) async fn run_with_misleading_session(run: &Run) -> Result<(), Failure> {
+    let mut cluster = take_over_with_migration_settings(run, &[1, 2]).await?;
+    hide_isr_from_zookeeper(run, &mut cluster).await?;
+    restart_unseen(run, &mut cluster, "first", Blindness::CutOffFromZooKeeper).await?;
     cluster.controllers.link.heal();
-    let state = path::partition_state("third", PartitionId(0));
-    let is_shared =
-        async || matches!(cluster.zookeeper.get(&state).await, Ok(Some(it)) if it["isr"] != json!([LEADER]));
-    until("ZooKeeper has the log's ISR, which now looks newer than the restart", is_shared).await?;
-    until("the controllers write to ZooKeeper again", async || cluster.dual_writes().await).await?;
+    until("ZooKeeper has the log's ISR", async || has_isr_in_zookeeper(&cluster, &[LEADER, 2]).await).await?;
+    until("the controllers see the brokers again", async || matches!(cluster.health().await, Some((200, _)))).await?;
     let next = cluster.next(2, &[]).await?;
     let is_named = next.was_refused() && next.text.contains("broker 1 may have been restarted");
     run.check("`next` refuses to restart the last good replica", is_named, &next);
     check_refusal_and_advice(run, &mut cluster).await
 }
 
-/// Leaves a topic on brokers 1 and 2 with both in the log's ISR, and only the leader in ZooKeeper's.
-async fn hide_isr_from_zookeeper(run: &Run, cluster: &mut Cluster<'_>, topic: &str) -> Result<(), Failure> {
-    cluster.pause_until_out_of_sync(2, topic).await?;
-    let state = path::partition_state(topic, PartitionId(0));
-    let is_alone = async || matches!(cluster.zookeeper.get(&state).await, Ok(Some(it)) if it["isr"] == json!([LEADER]));
-    until("ZooKeeper has that ISR", is_alone).await?;
+/// Three brokers, and the topic `first` on these replicas.
+async fn take_over_with_migration_settings<'a>(run: &'a Run, replicas: &[i32]) -> Result<Cluster<'a>, Failure> {
+    let setup = Setup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000");
+    let mut cluster = Cluster::prepare(run, setup.setting("broker.session.timeout.ms", "40000")).await?;
+    cluster.use_migration_settings();
+    cluster.start_brokers().await?;
+    cluster.fill_topic("first", &[replicas], 500).await?;
+    // The brokers then ask before the log has its first records.
+    cluster.controllers.link.proxy.set_delay(Duration::from_millis(300));
+    cluster.start_controllers().await?;
+    until("the log has its first records", async || cluster.controllers.has_logged("WAIT_FOR_BROKERS")).await?;
+    cluster.controllers.link.proxy.set_delay(Duration::ZERO);
+    until("the controllers have taken over", async || cluster.dual_writes().await).await?;
+    let is_refused = ["registration was refused", "does not get the log"].map(|it| cluster.controllers.has_logged(it));
+    run.check("brokers that were waiting are not refused", is_refused == [false; 2], format_args!("{is_refused:?}"));
+    Ok(cluster)
+}
+
+async fn has_isr_in_zookeeper(cluster: &Cluster<'_>, isr: &[usize]) -> bool {
+    let state = cluster.zookeeper.get(&path::partition_state("first", PartitionId(0))).await;
+    matches!(state, Ok(Some(it)) if it["isr"] == json!(isr))
+}
+
+/// Leaves the topic `first`, on brokers 1 and 2, with both in the log's ISR, and only the leader in ZooKeeper's.
+async fn hide_isr_from_zookeeper(run: &Run, cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+    cluster.pause_until_out_of_sync(2, "first").await?;
+    until("ZooKeeper has that ISR", async || has_isr_in_zookeeper(cluster, &[LEADER]).await).await?;
     run.step("the controllers lose ZooKeeper, and broker 2 returns to the ISR");
     cluster.controllers.link.cut();
     cluster.brokers[2].signal("CONT")?;
