@@ -145,8 +145,8 @@ pub struct Registrations {
 /// moved here, but a new run of a broker is only registered once the previous one is fenced and has lost its partitions
 /// ([`RegistrySettings::elects_leaders`](crate::RegistrySettings::elects_leaders)).
 ///
-/// A broker that has gone back from KRaft mode is registered by its znode again once its own registration is fenced, if
-/// that is how brokers are registered ([`RegisterBy::Presence`]).
+/// A broker that has gone back from KRaft mode is registered by its znode again once its own registration is fenced and
+/// its session has expired, if that is how brokers are registered ([`RegisterBy::Presence`]).
 ///
 /// Applied to its own result it plans nothing more, except for a broker that is both registered and already caught up,
 /// and for one whose previous run it has just fenced.
@@ -170,9 +170,10 @@ pub fn registrations(view: &ClusterView<'_>) -> Registrations {
     Registrations { changes: changes.collect(), ..planned }
 }
 
-/// Whether a broker was in KRaft mode and now runs without migration settings, so that it never sends a request.
+/// Whether a broker was in KRaft mode and now runs without migration settings, so that it never sends a request. The znode
+/// alone does not show that, because after an outage of ZooKeeper it may be left from before the restart into KRaft mode.
 fn has_gone_back(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<'_>) -> bool {
-    let was_in_kraft_mode = registered.fenced && !registered.is_migrating_zk_broker;
+    let was_in_kraft_mode = registered.fenced && !registered.is_migrating_zk_broker && view.sessions.has_expired(id);
     was_in_kraft_mode && view.settings.register_by == RegisterBy::Presence && view.present(id).is_some()
 }
 

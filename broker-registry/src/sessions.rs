@@ -57,7 +57,8 @@ pub struct RefusedRequest {
 /// controller reports requests and expired sessions, because nothing here reads a clock.
 ///
 /// A new active controller starts without sessions. As in Kafka, a broker that is unfenced in the log counts as alive
-/// until its session is reported as expired.
+/// until its session is reported as expired. One in KRaft mode needs that report even if it is fenced, before it can go back
+/// to ZooKeeper mode.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BrokerSessions {
     /// `None` for a session that has ended.

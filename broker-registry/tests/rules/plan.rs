@@ -722,6 +722,21 @@ fn the_registered_run_is_current_only_while_nothing_suggests_a_restart() {
     }
 }
 
+/// ZooKeeper was down while the broker was restarted, so the znode of its previous run has not expired yet.
+#[test]
+fn a_new_leader_does_not_take_an_old_znode_for_a_return_from_kraft_mode() {
+    let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
+    world.ask(kraft_request(1, 1)).unwrap();
+    world.settle();
+    world.come(1, 5);
+    world.sessions = BrokerSessions::new();
+    world.settle();
+    assert_eq!(world.registered(1), Some((true, false)), "its next heartbeat may still come");
+    world.sessions.expire(NodeId(1));
+    world.settle();
+    assert_eq!(world.registered(1), UNFENCED);
+}
+
 #[test]
 fn a_restart_during_the_copy_is_remembered_until_the_partitions_are_in_the_log() {
     for (holds_role, expected) in [(false, (UNFENCED, BrokerEpoch(9))), (true, (FENCED, BrokerEpoch(5)))] {

@@ -216,12 +216,14 @@ impl Lifecycle {
 
     fn end_sessions(&self, epoch: KRaftLeaderEpoch, session: Duration) {
         let image = self.log.image();
-        let sends_heartbeats =
-            |broker: &BrokerRegistration| broker_registry::watched_czxid(broker.incarnation_id).is_none();
-        let unfenced = image.cluster().brokers().filter(|(_, it)| !it.fenced && sends_heartbeats(it)).map(|(id, _)| id);
+        let may_be_running = |broker: &BrokerRegistration| {
+            let sends_heartbeats = broker_registry::watched_czxid(broker.incarnation_id).is_none();
+            sends_heartbeats && !(broker.fenced && broker.is_migrating_zk_broker)
+        };
+        let expected = image.cluster().brokers().filter(|(_, it)| may_be_running(it)).map(|(id, _)| id);
         let ended = self.heard.lock().unwrap_or_else(PoisonError::into_inner).take_expired(
             epoch,
-            unfenced,
+            expected,
             session,
             Instant::now(),
         );

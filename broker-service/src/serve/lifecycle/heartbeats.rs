@@ -15,17 +15,17 @@ impl Heartbeats {
         self.0.insert(id, (epoch, now));
     }
 
-    /// Removes and returns the brokers that the leader of `epoch` has not heard for `session`. For those of the `unfenced`
+    /// Removes and returns the brokers that the leader of `epoch` has not heard for `session`. For those of the `expected`
     /// that it has never heard, the session begins now.
     pub(super) fn take_expired(
         &mut self,
         epoch: KRaftLeaderEpoch,
-        unfenced: impl IntoIterator<Item = NodeId>,
+        expected: impl IntoIterator<Item = NodeId>,
         session: Duration,
         now: Instant,
     ) -> Vec<NodeId> {
         self.0.retain(|_, (of, _)| *of >= epoch);
-        for id in unfenced {
+        for id in expected {
             self.0.entry(id).or_insert((epoch, now));
         }
         self.0.extract_if(.., |_, (_, at)| now.duration_since(*at) >= session).map(|(id, _)| id).collect()
@@ -41,18 +41,18 @@ mod tests {
         let (id, epoch, session, start) = (NodeId(1), KRaftLeaderEpoch(5), Duration::from_secs(9), Instant::now());
         // The heartbeat comes at second 0, and the looks from second 1 on.
         let cases = [
-            ("heard before the first look, and fenced since", Some(5), false, Some(9)),
+            ("heard before the first look, and not expected any more", Some(5), false, Some(9)),
             ("heard before the first look", Some(5), true, Some(9)),
             ("heard only in an earlier leadership", Some(4), true, Some(10)),
             ("never heard", None, true, Some(10)),
-            ("fenced, and heard only in an earlier leadership", Some(4), false, None),
+            ("not expected, and heard only in an earlier leadership", Some(4), false, None),
         ];
-        for (what, heard_in, is_unfenced, expires_at) in cases {
+        for (what, heard_in, is_expected, expires_at) in cases {
             let mut heartbeats = Heartbeats::default();
             heard_in.into_iter().for_each(|of| heartbeats.record(id, KRaftLeaderEpoch(of), start));
             let expired = (1..20).find(|second| {
                 let now = start + Duration::from_secs(*second);
-                heartbeats.take_expired(epoch, is_unfenced.then_some(id), session, now) == [id]
+                heartbeats.take_expired(epoch, is_expected.then_some(id), session, now) == [id]
             });
             assert_eq!(expired, expires_at, "{what}");
         }
