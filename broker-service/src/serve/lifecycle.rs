@@ -216,6 +216,7 @@ impl Lifecycle {
 
     fn end_sessions(&self, epoch: KRaftLeaderEpoch, session: Duration) {
         let image = self.log.image();
+        // A fenced broker in KRaft mode may still run, so it can only go back to ZooKeeper mode once its session has expired.
         let may_be_running = |broker: &BrokerRegistration| {
             let sends_heartbeats = broker_registry::watched_czxid(broker.incarnation_id).is_none();
             sends_heartbeats && !(broker.fenced && broker.is_migrating_zk_broker)

@@ -70,6 +70,8 @@ pub(super) async fn run_with_rollback(run: &Run) -> Result<(), Failure> {
 
     cluster.brokers[0].stop().await?;
     cluster.brokers[0].forget_metadata()?;
+    // A leader that has never heard it in KRaft mode must let it go back too.
+    cluster.start_controllers().await?;
     cluster.brokers[0].start().await?;
     cluster.wait_until_in_sync().await?;
     run.step("the controllers lose ZooKeeper and broker 2 leaves the ISR, so `rollback` has that state to write");
