@@ -15,6 +15,7 @@ use super::operator::{CommandOutput, Operator, RunningCommand};
 use super::run::Run;
 use super::wait::{REACTION_MAX, STEP_MAX, eventually, until};
 use super::zookeeper::ZooKeeper;
+use crate::interop::broker_mode::in_migration_mode;
 use crate::interop::lab::{failed, raise_metadata_version};
 use crate::kafka::{KafkaServer, Properties, Release, ServerSpec};
 
@@ -103,12 +104,8 @@ impl<'a> Cluster<'a> {
     /// Gives the brokers Kafka's migration settings for their next start. The controllers then take over without `go`.
     pub(crate) fn use_migration_settings(&mut self) {
         self.controllers.among_brokers = None;
-        for Broker { settings, .. } in &mut self.brokers {
-            settings.set("zookeeper.metadata.migration.enable", true);
-            settings.set("controller.listener.names", "CONTROLLER");
-            settings.set("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT");
-            settings.set("controller.quorum.voters", &self.controllers.voters);
-        }
+        let voters = self.controllers.voters.to_string();
+        self.brokers.iter_mut().for_each(|broker| in_migration_mode(&mut broker.settings, &voters));
     }
 
     /// Starts these brokers at the same time, and waits until every broker is in sync.

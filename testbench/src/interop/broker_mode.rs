@@ -6,7 +6,7 @@ use kafka_config::Properties;
 pub(super) const SECURITY_PROTOCOLS: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT";
 
 /// ZooKeeper mode, with the migration flag and the controllers' addresses.
-pub(super) fn in_migration_mode(properties: &mut Properties, voters: &str) {
+pub(crate) fn in_migration_mode(properties: &mut Properties, voters: &str) {
     properties.set("zookeeper.metadata.migration.enable", true);
     properties.set("controller.quorum.voters", voters);
     properties.set("controller.listener.names", "CONTROLLER");

@@ -6,7 +6,7 @@
 
 mod agreement;
 mod boot;
-mod broker_mode;
+pub(crate) mod broker_mode;
 mod capture;
 mod cluster;
 mod configurations;
