@@ -11,6 +11,7 @@ use metadata_core::image::Endpoint;
 use metadata_core::log::MetadataLog;
 use migration::propagate::deputies;
 
+use crate::Principal;
 use crate::channel::{ChannelSecurity, ask_broker};
 use crate::convert::text;
 use crate::wire::{Neighbour, Neighbours};
@@ -73,5 +74,11 @@ impl Neighbours for RegisteredBrokers {
             leads && self.log.image().cluster().brokers().any(|(_, it)| it.is_migrating_zk_broker && !it.fenced);
         let entry = MetadataResponseBroker::default().with_node_id(id.0.into());
         is_listed.then(|| entry.with_host(text(host)).with_port((*port).into()))
+    }
+
+    fn delegation_token_owner(&self, token_id: &str) -> Option<Principal> {
+        let owner: Principal = self.log.image().tokens().get(token_id)?.owner.parse().ok()?;
+        // Kafka keeps only the name (`ScramSaslServer`, `DefaultKafkaPrincipalBuilder`).
+        Some(Principal::user(owner.name))
     }
 }

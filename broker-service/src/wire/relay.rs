@@ -24,6 +24,7 @@ use self::login::Login;
 use super::api::{Asker, Request, Response, advertised, asked_by, read_api_versions};
 use super::connection::{Caller, Exchange, Service, Stream};
 use super::frame::next_frame;
+use crate::Principal;
 use crate::kerberos::{Acceptor, GSSAPI};
 
 /// The most of a response that is examined. Those to SaslAuthenticate and ApiVersions have a few hundred bytes, and a
@@ -50,6 +51,9 @@ pub trait Neighbours: Send + Sync + 'static {
 
     /// This controller as clients are to see it among the brokers; `None` unless brokers send their clients to it.
     async fn own_entry(&self) -> Option<MetadataResponseBroker>;
+
+    /// The user that brokers take a client for if it logs in with this delegation token; `None` if there is no such token.
+    fn delegation_token_owner(&self, token_id: &str) -> Option<Principal>;
 }
 
 /// Which server a request is for.
@@ -150,10 +154,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         let asker = asked_by(&frame);
         exchange.place.heard(asker);
         let room = exchange.place.room_for(frame.len(), asker).await;
-        if let Login::As(principal, _) = &login {
-            caller.principal = principal.clone();
-        }
-        let known = !sasl || matches!(login, Login::As(..));
+        let known = login.identify(&mut caller, neighbours) || !sasl;
         if business(&frame, known) == Business::Controller {
             let (heading, request) = Request::read(frame).map_err(|error| error.to_string())?;
             if !known {
@@ -181,6 +182,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         {
             drop((beyond, room));
             caller.principal = super::gssapi::log_in(&mut exchange, heading, acceptor).await?;
+            caller.token_authenticated = false;
             return answer_alone(exchange, caller, versions, service, neighbours).await;
         }
         if has_assumed_versions {

@@ -60,6 +60,10 @@ impl Neighbours for OneBroker {
     async fn own_entry(&self) -> Option<kafka_protocol::messages::metadata_response::MetadataResponseBroker> {
         None
     }
+
+    fn delegation_token_owner(&self, _: &str) -> Option<broker_service::Principal> {
+        None
+    }
 }
 
 async fn frame(stream: &mut (impl AsyncRead + Unpin)) -> std::io::Result<Vec<u8>> {

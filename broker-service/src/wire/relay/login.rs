@@ -10,7 +10,15 @@ use tokio::time::Instant;
 use super::Neighbours;
 use crate::Principal;
 use crate::channel::{OAUTHBEARER, owner_of_token};
-use crate::wire::{PLAIN, Request};
+use crate::wire::{Caller, PLAIN, Request};
+
+/// What a client authenticates as.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Identity {
+    User(String),
+    /// The delegation token with this id (KIP-48), and its owner once that is known.
+    Token(String, Option<Principal>),
+}
 
 /// The progress of a login.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -19,10 +27,10 @@ pub(super) enum Login {
     NotYet,
     /// The broker has agreed to this mechanism.
     Agreed(String),
-    /// This user is authenticated after this many more responses without an error.
-    Trying(String, u8),
-    /// This user is authenticated, until the end of the session if the broker has set one (KIP-368).
-    As(Principal, Option<Instant>),
+    /// The client is authenticated after this many more responses without an error.
+    Trying(Identity, u8),
+    /// It is authenticated, until the end of the session if the broker has set one (KIP-368).
+    As(Identity, Option<Instant>),
     /// At most the broker knows the user. This is final: after a step that failed or could not be followed, the broker
     /// may be at another step than it seems here, and its next response could be mistaken for its consent.
     Unknown,
@@ -58,17 +66,36 @@ impl Login {
             // A broker refuses a token with a response that has no error code, but is not empty (RFC 7628, 3.2.2).
             Self::Agreed(mechanism) if mechanism == OAUTHBEARER && answer.auth_bytes.is_empty() => {
                 let owner = owner_of_token(neighbours.connect().await?.stream, message).await;
-                owner.map_err(|why| format!("no broker says whose token it has: {why}"))?.map(|user| (user, 1))
+                owner
+                    .map_err(|why| format!("no broker says whose token it has: {why}"))?
+                    .map(|user| (Identity::User(user), 1))
             }
-            Self::Agreed(mechanism) => user_of(&mechanism, message),
-            Self::Trying(user, answers) => Some((user, answers)),
+            Self::Agreed(mechanism) => claimed_identity(&mechanism, message),
+            Self::Trying(identity, answers) => Some((identity, answers)),
             _ => None,
         };
         Ok(match trying {
-            Some((user, 0 | 1)) => Self::As(Principal::user(user), until),
-            Some((user, answers)) => Self::Trying(user, answers - 1),
+            Some((identity, 0 | 1)) => Self::As(identity, until),
+            Some((identity, answers)) => Self::Trying(identity, answers - 1),
             None => Self::Unknown,
         })
+    }
+
+    /// Puts the client's identity into `caller`, and returns whether it is known.
+    ///
+    /// A token that a broker has just created may not be in the log yet, so its owner is looked up again with each request.
+    /// Once found, the owner stays, because a broker keeps a connection too when its token expires.
+    pub(super) fn identify(&mut self, caller: &mut Caller, neighbours: &dyn Neighbours) -> bool {
+        (caller.principal, caller.token_authenticated) = match self {
+            Self::As(Identity::User(name), _) => (Principal::user(&*name), false),
+            Self::As(Identity::Token(id, owner), _) => {
+                *owner = owner.take().or_else(|| neighbours.delegation_token_owner(id));
+                let Some(owner) = owner else { return false };
+                (owner.clone(), true)
+            }
+            _ => return false,
+        };
+        true
     }
 
     /// Notes a frame that goes to the broker although it can't be read here.
@@ -93,14 +120,20 @@ fn without_error(answer: &Bytes, version: i16) -> Option<SaslAuthenticateRespons
     SaslAuthenticateResponse::decode(&mut body, version).ok().filter(|answer| answer.error_code == 0)
 }
 
-/// The user in the first message of an authentication, and the number of responses until it is complete.
-fn user_of(mechanism: &str, message: &[u8]) -> Option<(String, u8)> {
+/// The identity in the first message of an authentication, and the number of responses until it is complete.
+fn claimed_identity(mechanism: &str, message: &[u8]) -> Option<(Identity, u8)> {
     let message = str::from_utf8(message).ok()?;
     if mechanism == PLAIN {
-        return message.split('\0').nth(1).map(|user| (user.to_owned(), 1));
+        return message.split('\0').nth(1).map(|user| (Identity::User(user.to_owned()), 1));
     }
-    // RFC 5802: n,,n=user,r=nonce, and extensions. Kafka's extension marks the user as a delegation token.
+    // RFC 5802: n,,n=user,r=nonce, and extensions. Kafka's extension marks the name as the id of a delegation token.
     let mut fields = mechanism.starts_with("SCRAM-").then(|| message.split(',').skip(2))?;
-    let user = fields.next()?.strip_prefix("n=")?.replace("=2C", ",").replace("=3D", "=");
-    (!fields.any(|field| field.eq_ignore_ascii_case("tokenauth=true"))).then_some((user, 2))
+    let name = fields.next()?.strip_prefix("n=")?.replace("=2C", ",").replace("=3D", "=");
+    let marks: Vec<_> = fields.filter(|field| field.to_ascii_lowercase().contains("tokenauth=")).collect();
+    match marks[..] {
+        [] | ["tokenauth=false"] => Some((Identity::User(name), 2)),
+        ["tokenauth=true"] => Some((Identity::Token(name, None), 2)),
+        // If the broker read it differently, a user would be taken for a token's owner, or the reverse.
+        _ => None,
+    }
 }

@@ -25,7 +25,8 @@ struct Controller(Mutex<Vec<String>>);
 #[async_trait]
 impl Service for Controller {
     async fn answer(&self, caller: &Caller, request: Request, _: i16) -> Response {
-        self.0.lock().unwrap().push(format!("{} by {}", request.name(), caller.principal));
+        let how = if caller.token_authenticated { " with a token" } else { "" };
+        self.0.lock().unwrap().push(format!("{} by {}{how}", request.name(), caller.principal));
         match request {
             Request::AlterPartition(_) => Response::AlterPartition(AlterPartitionResponse::default()),
             Request::CreateTopics(_) => Response::CreateTopics(CreateTopicsResponse::default()),
@@ -53,6 +54,10 @@ impl Neighbours for One {
 
     async fn own_entry(&self) -> Option<MetadataResponseBroker> {
         Some(MetadataResponseBroker::default().with_node_id(3000.into()))
+    }
+
+    fn delegation_token_owner(&self, token_id: &str) -> Option<Principal> {
+        (token_id == "id").then(|| Principal::user("owner"))
     }
 }
 
@@ -210,7 +215,14 @@ async fn a_broker_judges_the_login_and_whoever_it_lets_in_is_known_here() {
         ("PLAIN", &["\0broker\0wrong"], 58, None),
         ("SCRAM-SHA-256", &["n,,n=a=2Cb,r=x", "c=biws"], 0, Some("User:a,b")),
         ("SCRAM-SHA-256", &["n,,n=a,r=x"], 0, None),
-        ("SCRAM-SHA-256", &["n,,n=id,r=x,tokenauth=true", "c=biws"], 0, None),
+        ("SCRAM-SHA-256", &["n,,n=id,r=x,tokenauth=true", "c=biws"], 0, Some("User:owner with a token")),
+        ("SCRAM-SHA-256", &["n,,n=id,r=x,tokenauth=true", "c=biws"], 58, None),
+        ("SCRAM-SHA-256", &["n,,n=id,r=x,tokenauth=true"], 0, None),
+        ("SCRAM-SHA-256", &["n,,n=not-in-the-log,r=x,tokenauth=true", "c=biws"], 0, None),
+        ("SCRAM-SHA-256", &["n,,n=id,r=x,tokenauth=false", "c=biws"], 0, Some("User:id")),
+        ("SCRAM-SHA-256", &["n,,n=id,r=x,TOKENAUTH=true", "c=biws"], 0, None),
+        ("SCRAM-SHA-256", &["n,,n=id,r=x,tokenauth=TRUE", "c=biws"], 0, None),
+        ("SCRAM-SHA-256", &["n,,n=id,r=x,tokenauth=true,tokenauth=false", "c=biws"], 0, None),
         ("OAUTHBEARER", &["n,,auth=Bearer x"], 0, None),
     ] {
         let (mut client, controller, relaying) = Client::of(One(broker(judge(code)).await), true);
