@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_config::definitions::{ConfigDefs, Reason, check_topic_whole, check_whole_bytes};
+use kafka_config::definitions::{
+    ConfigDefs, Reason, check_topic_in_zookeeper_mode, check_topic_whole, check_whole_bytes,
+};
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
-use metadata_core::record::{ConfigRecord, MetadataRecord};
+use metadata_core::record::{ConfigRecord, MetadataRecord, ZkMigrationState};
 
 use super::create_topics::TopicDefaults;
 use super::{Decided, topic_name};
@@ -110,9 +112,7 @@ fn check(
     after: &BTreeMap<String, String>,
 ) -> Result<(), Reason> {
     match wanted.resource.resource_type {
-        ConfigResourceType::Topic => {
-            check_topic_whole(before, after, &defaults.inherited(image), defaults.remote_storage)
-        }
+        ConfigResourceType::Topic => check_topic(image, defaults, before, after),
         ConfigResourceType::Broker => {
             // Configs that were not touched may be older than these rules.
             let touched = wanted.ops.iter().filter_map(|(key, _)| Some((key, after.get(key)?)));
@@ -121,6 +121,19 @@ fn check(
         }
         _ => check_whole_bytes(after),
     }
+}
+
+fn check_topic(
+    image: &MetadataImage,
+    defaults: &TopicDefaults,
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+) -> Result<(), Reason> {
+    // Until the finalization any broker may go back to ZooKeeper mode.
+    if image.zk_migration_state() == ZkMigrationState::Migration {
+        check_topic_in_zookeeper_mode(after)?;
+    }
+    check_topic_whole(before, after, &defaults.inherited(image), defaults.remote_storage)
 }
 
 /// Whether the resource's name is valid, and the node that it names, if any (`ControllerConfigurationValidator`).
@@ -187,7 +200,7 @@ pub(super) fn new_topic_configs(
         })?;
         all.insert(key.clone(), value);
     }
-    check_topic_whole(&BTreeMap::new(), &all, &defaults.inherited(image), defaults.remote_storage)
+    check_topic(image, defaults, &BTreeMap::new(), &all)
         .map_err(|reason| Refused::new(KafkaError::InvalidConfig, reason.to_string()))?;
     Ok(all)
 }

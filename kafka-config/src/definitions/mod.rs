@@ -46,7 +46,7 @@ pub(crate) use self::inherited::in_units_of_topics;
 pub use self::inherited::{ConfigSource, InheritedConfigs};
 pub use self::reason::{Reason, ShownValue};
 pub use self::size::{NAME_BYTES_MAX, VALUE_BYTES_MAX, WHOLE_BYTES_MAX, check_whole_bytes};
-pub use self::topic::{RemoteStorage, check_topic_whole};
+pub use self::topic::{RemoteStorage, check_topic_in_zookeeper_mode, check_topic_whole};
 pub use self::valid::Valid;
 pub use self::value::ConfigType;
 use self::value::Parsed;

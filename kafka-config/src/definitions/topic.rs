@@ -67,6 +67,22 @@ pub fn check_topic_whole(
     Ok(())
 }
 
+/// Whether brokers in ZooKeeper mode can have a topic with these configs
+/// (`LogConfig.validateNoInvalidRemoteStorageConfigsInZK`). If they can't, they ignore every change of its configs, and
+/// don't start again.
+///
+/// # Errors
+/// The reason, for the client.
+pub fn check_topic_in_zookeeper_mode(configs: &BTreeMap<String, String>) -> Result<(), Reason> {
+    let is_set = |name: &&str| configs.get(*name).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"));
+    [COPY_DISABLE, DELETE_ON_DISABLE].into_iter().find(is_set).map_or(Ok(()), |name| {
+        conflict(
+            format!("{name} is true, but brokers in ZooKeeper mode don't support that"),
+            "set it after the migration has been finalized",
+        )
+    })
+}
+
 /// A topic's configs, including the inherited ones.
 struct Whole<'a> {
     defs: &'static ConfigDefs,

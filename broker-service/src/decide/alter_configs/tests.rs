@@ -69,6 +69,23 @@ fn configs_are_set_deleted_and_lists_grow_and_shrink() {
 }
 
 #[test]
+fn what_brokers_in_zookeeper_mode_cannot_start_with_is_refused_until_the_finalization() {
+    for key in ["remote.log.copy.disable", "remote.log.delete.on.disable"] {
+        for (state, value, is_accepted) in [
+            (ZkMigrationState::Migration, "true", false),
+            (ZkMigrationState::Migration, " TRUE", false),
+            (ZkMigrationState::Migration, "false", true),
+            (ZkMigrationState::PostMigration, "true", true),
+        ] {
+            let (before, defaults) = (image(state, []), TopicDefaults::default());
+            let changed = alter(&before, &defaults, &topic(&[(key, set(value))]));
+            let created = new_topic_configs(&before, &defaults, &[(key.to_owned(), Some(value.to_owned()))]);
+            assert_eq!([changed.is_ok(), created.is_ok()], [is_accepted; 2], "{key}={value} in {state:?}");
+        }
+    }
+}
+
+#[test]
 fn what_is_given_as_a_whole_replaces_what_was_there() {
     let whole = Alteration { is_whole: true, ..topic(&[("segment.ms", set("9"))]) };
     let expected = BTreeMap::from([("segment.ms".to_owned(), "9".to_owned())]);
