@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use metadata_core::placement::PlacementError;
+
 macro_rules! errors {
     ($($name:ident = $code:literal, $text:literal;)+) => {
         /// An error of Kafka's protocol.
@@ -120,6 +122,12 @@ impl From<KafkaError> for Refused {
     /// A refusal without a further reason.
     fn from(error: KafkaError) -> Self {
         Self::new(error, error.name())
+    }
+}
+
+impl From<PlacementError> for Refused {
+    fn from(error: PlacementError) -> Self {
+        Self::new(KafkaError::InvalidReplicationFactor, error.to_string())
     }
 }
 

@@ -6,6 +6,7 @@
 //! - [`store`]: the port [`store::MetadataStore`]; [`log`]: the port [`log::MetadataLog`]; [`leadership`]: the proof
 //!   that writing requires; [`brokers`], [`controllers`], [`projection`]: the ports to broker ids, to the voters'
 //!   announcements, and to a projection's content.
+//! - [`placement`]: which brokers get the replicas of a new partition.
 //! - [`give_back`]: the ports of a rollback.
 //! - [`error`]: one error type for all ports. It tells whether a failed write happened.
 //! - `contract` (feature `contract`): the suite that any store can run, with the in-memory store and its deliberately
@@ -49,6 +50,7 @@ pub mod image;
 pub mod leadership;
 pub mod log;
 pub mod metadata_version;
+pub mod placement;
 pub mod projection;
 pub mod record;
 pub mod secret;

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use metadata_core::id::{NodeId, TopicId};
 use metadata_core::image::{ConfigResourceType, MetadataDelta, MetadataImage};
 use metadata_core::log::{Gathered, isolate_credentials};
+use metadata_core::placement::{Placer, start};
 use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord, VersionedRecord};
 
 use crate::copy::is_transaction_record;
@@ -81,6 +82,7 @@ pub(crate) fn fitting(written: &[VersionedRecord], image: &MetadataImage) -> Vec
         topics.collect::<Vec<_>>()
     };
     let (new, refused) = (topics(false), topics(true));
+    let (placer, misplaced) = (Placer::over(image), misplaced_topics(written, image));
     for written in written {
         let record = match &written.record {
             record if is_transaction_record(record) => {
@@ -95,7 +97,7 @@ pub(crate) fn fitting(written: &[VersionedRecord], image: &MetadataImage) -> Vec
                 if !is_more_of_it && new.iter().all(|topic| topic.topic_id != partition.topic_id) {
                     continue;
                 }
-                placed(partition, image).into()
+                placed(partition, image, misplaced.contains(&partition.topic_id).then_some(&placer)).into()
             }
             MetadataRecord::Config(config)
                 if ConfigResourceType::from_code(config.resource_type) == ConfigResourceType::Topic
@@ -114,21 +116,29 @@ pub(crate) fn fitting(written: &[VersionedRecord], image: &MetadataImage) -> Vec
     fitting
 }
 
-/// A partition that a broker created, with its replicas on real brokers. The broker takes the controller for another
-/// broker, and may have assigned a replica to it. That replica goes to a live broker, or otherwise to one that is down
-/// and will come back, because a topic never gets more replicas by itself. No broker has a replica yet, so all live
-/// ones are in sync.
-fn placed(made: &PartitionRecord, image: &MetadataImage) -> PartitionRecord {
-    let brokers: BTreeSet<NodeId> = image.cluster().brokers().map(|(id, _)| id).collect();
+/// The topics with a replica on a node that is no broker. A broker that creates a topic takes the controller for another
+/// broker, and spreads the replicas over it too.
+fn misplaced_topics(written: &[VersionedRecord], image: &MetadataImage) -> BTreeSet<TopicId> {
+    let is_no_broker = |id: &NodeId| image.cluster().broker(*id).is_none();
+    let topics = written.iter().filter_map(|record| match &record.record {
+        MetadataRecord::Partition(it) if it.replicas.iter().any(is_no_broker) => Some(it.topic_id),
+        _ => None,
+    });
+    topics.collect()
+}
+
+/// A partition that a broker created. With a `placer` it gets other replicas: that is done for all partitions of a misplaced
+/// topic, because replacing single replicas would leave leaders uneven, and replicas in the same rack. No broker has a
+/// replica yet, so all live ones are in sync.
+fn placed(made: &PartitionRecord, image: &MetadataImage, placer: Option<&Placer>) -> PartitionRecord {
     let live = |id: &NodeId| image.cluster().broker(*id).is_some_and(|broker| !broker.fenced);
-    let free = brokers.iter().copied().filter(|id| !made.replicas.contains(id));
-    let (mut free, away): (Vec<NodeId>, Vec<NodeId>) = free.partition(live);
-    let first = usize::try_from(made.partition_id.0).unwrap_or(0).checked_rem(free.len()).unwrap_or(0);
-    free.rotate_left(first);
-    let mut free = free.into_iter().chain(away);
-    let replicas = made.replicas.iter().copied();
-    let replicas: Vec<NodeId> =
-        replicas.filter_map(|id| if brokers.contains(&id) { Some(id) } else { free.next() }).collect();
+    let count = made.replicas.len();
+    // The topic can't be refused any more, and never gets more replicas by itself, so it takes whichever brokers there are.
+    let any_brokers = |_| image.cluster().brokers().map(|(id, _)| id).take(count).collect();
+    let replicas = placer.map_or_else(
+        || made.replicas.clone(),
+        |placer| placer.place(made.partition_id, start(made.topic_id), count).unwrap_or_else(any_brokers),
+    );
     let in_sync: Vec<NodeId> = replicas.iter().copied().filter(live).collect();
     PartitionRecord {
         leader: in_sync.first().copied().unwrap_or(NodeId::NONE),
@@ -242,17 +252,39 @@ mod tests {
     }
 
     #[test]
+    fn a_topic_that_was_spread_over_the_controller_has_even_leaders_and_no_two_replicas_in_a_rack() {
+        let mut delta = MetadataDelta::new(&MetadataImage::empty());
+        for id in 0..4 {
+            let rack = Some((id / 2).to_string());
+            let broker = RegisterBrokerRecord { broker_id: NodeId(id), fenced: false, rack, ..Default::default() };
+            delta.replay(&broker.into()).expect("a broker");
+        }
+        let image = delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(9) }, TimestampMs(0));
+        let assigned = [[0, 3000], [3000, 2], [2, 1], [1, 3], [3, 0], [0, 2], [3000, 1], [2, 3000]];
+        let partitions = (0..).zip(assigned).map(|(number, it)| partition(2, number, &it, it[0], &it));
+        let written: Vec<_> = [topic(2, "new")].into_iter().chain(partitions).collect();
+        let mut leaders = Vec::new();
+        for record in fitting(&written, &image) {
+            let MetadataRecord::Partition(it) = record.record else { continue };
+            assert_ne!(it.replicas[0].0 / 2, it.replicas[1].0 / 2, "{it:?}");
+            leaders.push(it.leader.0);
+        }
+        leaders.sort_unstable();
+        assert_eq!(leaders, [0, 0, 1, 1, 2, 2, 3, 3]);
+    }
+
+    #[test]
     fn a_new_partition_is_where_brokers_are_and_led_by_one_that_lives() {
         let cases = [
             (partition(2, 0, &[1, 0], 1, &[1, 0]), partition(2, 0, &[1, 0], 1, &[1, 0])),
             (partition(2, 0, &[2, 0], 2, &[2, 0]), partition(2, 0, &[2, 0], 0, &[0])),
             (partition(2, 0, &[2], 2, &[2]), partition(2, 0, &[2], -1, &[2])),
             // The controller, 3000, was taken for a broker.
-            (partition(2, 0, &[3000, 2], 3000, &[3000, 2]), partition(2, 0, &[0, 2], 0, &[0])),
-            (partition(2, 1, &[3000, 2], 3000, &[3000, 2]), partition(2, 1, &[1, 2], 1, &[1])),
+            (partition(2, 0, &[3000, 2], 3000, &[3000, 2]), partition(2, 0, &[0, 1], 0, &[0, 1])),
+            (partition(2, 1, &[3000, 2], 3000, &[3000, 2]), partition(2, 1, &[1, 0], 1, &[1, 0])),
             (partition(2, 0, &[0, 1, 2, 3000], 0, &[0, 1, 2, 3000]), partition(2, 0, &[0, 1, 2], 0, &[0, 1])),
             // 2 is being restarted.
-            (partition(2, 0, &[1, 3000, 0], 1, &[1, 3000, 0]), partition(2, 0, &[1, 2, 0], 1, &[1, 0])),
+            (partition(2, 0, &[1, 3000, 0], 1, &[1, 3000, 0]), partition(2, 0, &[0, 1, 2], 0, &[0, 1])),
         ];
         for (made, expected) in cases {
             let fitting = fitting(&[topic(2, "new"), made.clone()], &image());

@@ -1,6 +1,7 @@
 //! Adds partitions to topics (`ReplicationControlManager.createPartitions`).
 
 use metadata_core::id::{NodeId, PartitionId};
+use metadata_core::placement::{Placer, start};
 use metadata_core::record::MetadataRecord;
 
 use super::Decided;
@@ -8,7 +9,6 @@ use super::assignment::{self, Assignment};
 use super::create_topics::new_partition;
 use super::elections::ClusterFitness;
 use super::mutation_quota::Charge;
-use super::placement::{Placer, start};
 use crate::error::{KafkaError, Refused};
 
 /// A request to add partitions to a topic.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kafka_config::definitions::{InheritedConfigs, RemoteStorage};
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId};
 use metadata_core::image::{ConfigResource, MetadataImage};
+use metadata_core::placement::{Placer, start};
 use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord};
 
 use super::Decided;
@@ -13,7 +14,6 @@ use super::assignment::{self, Assignment};
 use super::elections::ClusterFitness;
 use super::mutation_quota::Charge;
 use super::partition::{Fitness as _, new_directories};
-use super::placement::{Placer, start};
 use super::topic_name::TakenNames;
 use crate::error::{KafkaError, Refused};
 
@@ -161,7 +161,7 @@ fn placed(placer: &Placer, defaults: &TopicDefaults, topic: &NewTopic) -> Result
     // Check the limit before any of them is placed.
     super::fits(usize::try_from(partitions).unwrap_or(usize::MAX))?;
     let (start, replicas) = (start(topic.id), usize::try_from(replicas).unwrap_or_default());
-    (0..partitions).map(|number| placer.place(PartitionId(number), start, replicas)).collect()
+    (0..partitions).map(|number| Ok(placer.place(PartitionId(number), start, replicas)?)).collect()
 }
 
 /// A new partition: its live replicas are in sync, and the first of them leads.

@@ -16,7 +16,6 @@ pub mod failed_directories;
 pub mod features;
 pub mod mutation_quota;
 pub mod partition;
-pub mod placement;
 pub mod producer_ids;
 pub mod prompt;
 pub mod quotas;

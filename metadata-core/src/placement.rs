@@ -4,10 +4,24 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use metadata_core::id::{NodeId, PartitionId, TopicId};
-use metadata_core::image::MetadataImage;
+use crate::id::{NodeId, PartitionId, TopicId};
+use crate::image::MetadataImage;
 
-use crate::error::{KafkaError, Refused};
+/// Why replicas can't be placed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum PlacementError {
+    /// There are fewer brokers than replicas.
+    #[error("{replicas} replicas need as many brokers, and {brokers} are registered")]
+    TooFewBrokers {
+        /// The replication factor.
+        replicas: usize,
+        /// The number of brokers that can get a replica.
+        brokers: usize,
+    },
+    /// No broker can be the leader.
+    #[error("every broker is fenced")]
+    AllFenced,
+}
 
 /// A broker that can get replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,15 +55,6 @@ impl Placer {
                 (false, false) => ring.push(seat),
             }
         }
-        Self::with(ring, fenced)
-    }
-
-    /// Uses these brokers, all of them alive, each with its rack.
-    pub fn on(brokers: impl IntoIterator<Item = (NodeId, Option<Arc<str>>)>) -> Self {
-        Self::with(brokers.into_iter().map(|(id, rack)| Seat { id, rack }).collect(), Vec::new())
-    }
-
-    fn with(ring: Vec<Seat>, fenced: Vec<Seat>) -> Self {
         let racks = ring.iter().map(|seat| &seat.rack).collect::<BTreeSet<_>>().len();
         Self { ring: by_turns(ring), fenced, racks }
     }
@@ -58,24 +63,20 @@ impl Placer {
     /// first partitions are not all placed on the same broker.
     ///
     /// # Errors
-    /// INVALID_REPLICATION_FACTOR: there are not enough brokers, or all are fenced.
-    pub fn place(&self, partition: PartitionId, start: usize, replicas: usize) -> Result<Vec<NodeId>, Refused> {
-        let refuse = |why: String| Refused::new(KafkaError::InvalidReplicationFactor, why);
+    /// There are not enough brokers, or all are fenced.
+    pub fn place(&self, partition: PartitionId, start: usize, replicas: usize) -> Result<Vec<NodeId>, PlacementError> {
         let alive = self.ring.len();
         if replicas > alive + self.fenced.len() {
-            return Err(refuse(format!(
-                "{replicas} replicas need as many brokers, and {} are registered",
-                alive + self.fenced.len()
-            )));
+            return Err(PlacementError::TooFewBrokers { replicas, brokers: alive + self.fenced.len() });
         }
         if alive == 0 {
-            return Err(refuse("every broker is fenced".to_owned()));
+            return Err(PlacementError::AllFenced);
         }
         let number = usize::try_from(partition.0).unwrap_or_default();
         let first = start.wrapping_add(number) % alive;
         // The distance between leader and followers grows with each round. Otherwise all followers of one broker's
-        // partitions would be on the next broker.
-        let shift = if alive > 1 { (start.wrapping_add(number) / alive) % (alive - 1) } else { 0 };
+        // partitions would be on the next broker. Within a round it is the same, so that followers are even too.
+        let shift = if alive > 1 { (start / alive).wrapping_add(number / alive) % (alive - 1) } else { 0 };
         let mut rest: VecDeque<&Seat> = (1..alive).filter_map(|step| self.ring.get((first + step) % alive)).collect();
         rest.rotate_left(if rest.is_empty() { 0 } else { shift % rest.len() });
         let mut chosen: Vec<&Seat> = self.ring.get(first).into_iter().collect();
@@ -119,14 +120,21 @@ fn by_turns(brokers: Vec<Seat>) -> Vec<Seat> {
 mod tests {
     use std::collections::HashMap;
 
-    use metadata_core::record::{MetadataRecord, RegisterBrokerRecord, ZkMigrationState};
     use proptest::prelude::*;
 
     use super::*;
-    use crate::decide::testkit::{broker, image};
+    use crate::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
+    use crate::image::MetadataDelta;
+    use crate::record::RegisterBrokerRecord;
 
     fn placer(brokers: impl IntoIterator<Item = RegisterBrokerRecord>) -> Placer {
-        Placer::over(&image(ZkMigrationState::None, brokers.into_iter().map(MetadataRecord::from)))
+        let mut delta = MetadataDelta::new(&MetadataImage::empty());
+        brokers.into_iter().for_each(|broker| delta.replay(&broker.into()).unwrap());
+        Placer::over(&delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(1) }, TimestampMs(0)))
+    }
+
+    fn broker(id: i32) -> RegisterBrokerRecord {
+        RegisterBrokerRecord { broker_id: NodeId(id), fenced: false, ..Default::default() }
     }
 
     fn in_rack(id: i32, rack: &str) -> RegisterBrokerRecord {
@@ -140,10 +148,9 @@ mod tests {
     #[test]
     fn what_can_not_be_placed_is_refused_by_name() {
         let place = |placer: Placer, replicas| placer.place(PartitionId(0), 0, replicas);
-        let error = place(placer([1, 2].map(broker)), 3).unwrap_err();
-        assert_eq!(error.error, KafkaError::InvalidReplicationFactor);
-        assert!(error.message.contains("2 are registered"), "{error}");
-        assert!(place(placer([1, 2].map(fenced)), 1).unwrap_err().message.contains("fenced"));
+        let too_few = PlacementError::TooFewBrokers { replicas: 3, brokers: 2 };
+        assert_eq!(place(placer([1, 2].map(broker)), 3), Err(too_few));
+        assert_eq!(place(placer([1, 2].map(fenced)), 1), Err(PlacementError::AllFenced));
         let leaving = RegisterBrokerRecord { in_controlled_shutdown: true, ..broker(1) };
         assert!(
             place(placer([broker(2), leaving.clone()]), 2).is_err(),
@@ -173,6 +180,16 @@ mod tests {
         for partition in 0..60 {
             let replicas = placer.place(PartitionId(partition), 11, 3).unwrap();
             assert_eq!(replicas.iter().map(|id| of[&id.0]).collect::<BTreeSet<_>>().len(), 3, "{replicas:?}");
+        }
+    }
+
+    #[test]
+    fn whole_rounds_give_every_broker_as_many_replicas_wherever_they_start() {
+        let placer = placer([(0, "a"), (1, "a"), (2, "b"), (3, "b")].map(|(id, rack)| in_rack(id, rack)));
+        for start in 0..24 {
+            let replicas: Vec<_> =
+                (0..8).flat_map(|number| placer.place(PartitionId(number), start, 2).unwrap()).collect();
+            assert_eq!([0, 1, 2, 3].map(|id| replicas.iter().filter(|it| it.0 == id).count()), [4; 4], "from {start}");
         }
     }
 
