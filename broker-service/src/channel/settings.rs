@@ -397,8 +397,11 @@ fn mechanism_unknown(broker: &BrokerSettings) -> Option<(String, String)> {
 /// A controller would give the users other names than the broker does, and with them other rights.
 fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
     let between = broker.inter_broker_listener();
-    let has_login = |it: &&String| broker.protocol_of(it).is_some_and(|it| it.sasl) || broker.has_mtls_at(it);
-    [&between].into_iter().chain(controllers.listeners.keys()).filter(has_login).find_map(|listener| {
+    // A builder can also name clients that don't log in, for example by their address, and an authorizer goes by that name.
+    let names_matter = |it: &&String| {
+        broker.get(AUTHORIZER).is_some() || broker.protocol_of(it).is_some_and(|it| it.sasl) || broker.has_mtls_at(it)
+    };
+    [&between].into_iter().chain(controllers.listeners.keys()).filter(names_matter).find_map(|listener| {
         let class = broker.at(listener, PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER)?;
         let cause = format!(
             "{PRINCIPAL_BUILDER} is {class} at listener {listener}, so a controller can't name its users in the same way"
@@ -559,6 +562,12 @@ mod tests {
                 &[],
             ),
             ("PLAINTEXT", &[(PRINCIPAL_BUILDER, "a.Own")], &plain, &[]),
+            (
+                "PLAINTEXT",
+                &[(PRINCIPAL_BUILDER, "a.Own"), (AUTHORIZER, KNOWN_AUTHORIZERS[1])],
+                &plain,
+                &[(Unfit::LoginUnknown, "a.Own")],
+            ),
             ("SASL_SSL", &[(MECHANISM, "PLAIN"), (CLIENT_AUTH, "required")], &sasl_ssl, &[]),
             (
                 "SASL_SSL",
