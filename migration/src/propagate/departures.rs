@@ -26,7 +26,7 @@ use metadata_core::image::{MetadataImage, PartitionRegistration, TopicPartition}
 use metadata_core::record::ZkMigrationState;
 
 use super::channel::Receiver;
-use super::plan::{Changes, differently_registered, push};
+use super::plan::{Changes, push, started_or_stopped};
 use super::request::{LeaderAndIsrPartition, StopReplicaPartition, UpdateMetadataPartition};
 
 /// How many partitions are remembered. Beyond that the oldest is forgotten, and its replicas stay where they are.
@@ -88,7 +88,7 @@ impl Departures {
     /// Takes the next image of the log. The cost is that of the differences.
     pub(crate) fn follow(&mut self, image: &MetadataImage) {
         let before = std::mem::replace(&mut self.seen, image.clone());
-        self.came_or_went.extend(differently_registered(&before, image));
+        self.came_or_went.extend(started_or_stopped(&before, image));
         let is_copied = |image: &MetadataImage| image.zk_migration_state() == ZkMigrationState::Migration;
         if before.position().epoch < image.position().epoch || is_copied(image) && !is_copied(&before) {
             self.told_by_another = before.cluster().brokers().map(|(id, broker)| (id, broker.epoch)).collect();

@@ -36,9 +36,8 @@
 //! - Its list of offline replicas of a deleted topic contains the online ones. Ours contains the offline ones, and
 //!   partitions whose replicas go on- or offline without any other change are sent too.
 //! - Its `isNew` is always true. Ours is true for a replica that the broker did not have before.
-//!
-//! As in Kafka, a broker that is registered and fenced counts as live: right after the copy all brokers are fenced
-//! until they have read the log, and clients must be able to find them meanwhile.
+//! - It lists a fenced broker as live, so clients keep trying one that is down. Ours does so only while that broker leads
+//!   partitions: right after the copy all brokers are fenced, and clients must be able to find them meanwhile.
 
 mod before;
 mod channel;

@@ -44,18 +44,16 @@ pub(crate) fn in_zookeeper_mode<'a>(
     })
 }
 
-/// Every registered broker, of either mode, fenced or not.
-pub(super) fn live_brokers(image: &MetadataImage) -> Arc<[LiveBroker]> {
-    image.cluster().brokers().map(live_broker).collect()
+/// Whether ZooKeeper's controller would take this broker for live. Clients must not try the others, and must see their
+/// replicas as offline.
+fn is_running(image: &MetadataImage, id: NodeId) -> bool {
+    // A broker with migration settings is fenced from the copy until its next heartbeat, and goes on leading.
+    image.cluster().broker(id).is_some_and(|broker| !broker.fenced || image.topics().tally().led_by(id) > 0)
 }
 
-/// The brokers that ZooKeeper's controller would list as live: without those that are down, so that clients don't try
-/// them. A broker with migration settings is fenced until it has read the log, and serves clients all the same.
-fn running_brokers(image: &MetadataImage) -> impl Iterator<Item = LiveBroker> {
-    let is_down = |broker: &BrokerRegistration| {
-        broker.fenced && (!broker.is_migrating_zk_broker || watched_czxid(broker.incarnation_id).is_some())
-    };
-    image.cluster().brokers().filter(move |(_, broker)| !is_down(broker)).map(live_broker)
+/// The running brokers, of either mode.
+pub(super) fn live_brokers(image: &MetadataImage) -> impl Iterator<Item = LiveBroker> {
+    image.cluster().brokers().filter(|(id, _)| is_running(image, *id)).map(live_broker)
 }
 
 fn live_broker((id, broker): (NodeId, &Arc<BrokerRegistration>)) -> LiveBroker {
@@ -84,7 +82,7 @@ pub(super) fn live_brokers_with(
     let racks = image.cluster().brokers().map(|(_, broker)| broker.rack.clone());
     let rack = racks.collect::<Option<Vec<_>>>().and_then(|racks| racks.into_iter().next());
     let own = LiveBroker { id: controller, endpoints, rack };
-    running_brokers(image).chain([own]).collect()
+    live_brokers(image).chain([own]).collect()
 }
 
 /// The addresses of the leaders of these partitions.
@@ -161,10 +159,10 @@ fn present(
     }
 }
 
-/// The replicas on brokers that are not registered, or in a log directory that has failed.
+/// The replicas on brokers that are not running, or in a log directory that has failed.
 fn offline(image: &MetadataImage, partition: &PartitionRegistration) -> Vec<NodeId> {
     let is_lost = |id: NodeId| partition.lost_replicas().any(|lost| lost == id);
-    partition.replicas.iter().copied().filter(|id| image.cluster().broker(*id).is_none() || is_lost(*id)).collect()
+    partition.replicas.iter().copied().filter(|id| !is_running(image, *id) || is_lost(*id)).collect()
 }
 
 /// The differences between two images.
@@ -227,7 +225,7 @@ struct Difference<'a> {
 }
 
 impl<'a> Difference<'a> {
-    /// The cost is that of the differences, plus a walk over all partitions if the set of registered brokers differs or
+    /// The cost is that of the differences, plus a walk over all partitions if the set of running brokers differs or
     /// `came_or_went` is not empty.
     fn between(before: &'a MetadataImage, after: &'a MetadataImage, came_or_went: &BTreeSet<NodeId>) -> Self {
         let mut difference = Self::default();
@@ -250,7 +248,7 @@ impl<'a> Difference<'a> {
                 }
             }
         }
-        difference.of_brokers(after, &differently_registered(before, after).union(came_or_went).copied().collect());
+        difference.of_brokers(after, &started_or_stopped(before, after).union(came_or_went).copied().collect());
         difference
     }
 
@@ -278,7 +276,7 @@ impl<'a> Difference<'a> {
         whole
     }
 
-    /// Takes partitions with a replica on a broker that was registered or unregistered, because their offline replicas
+    /// Takes partitions with a replica on a broker that came or went, because their offline replicas
     /// differ.
     fn of_brokers(&mut self, after: &'a MetadataImage, came_or_went: &BTreeSet<NodeId>) {
         if came_or_went.is_empty() {
@@ -292,18 +290,14 @@ impl<'a> Difference<'a> {
     }
 }
 
-/// The brokers that are registered in only one of the images.
-pub(super) fn differently_registered(before: &MetadataImage, after: &MetadataImage) -> BTreeSet<NodeId> {
-    let differences = before.cluster().broker_map().diff(after.cluster().broker_map());
-    let ids = differences.filter_map(|item| match item {
-        DiffItem::Add(id, _) | DiffItem::Remove(id, _) => Some(*id),
-        DiffItem::Update { .. } => None,
-    });
-    ids.collect()
+/// The brokers that are running in only one of the images.
+pub(super) fn started_or_stopped(before: &MetadataImage, after: &MetadataImage) -> BTreeSet<NodeId> {
+    let ids = before.cluster().brokers().chain(after.cluster().brokers()).map(|(id, _)| id);
+    ids.filter(|id| is_running(before, *id) != is_running(after, *id)).collect()
 }
 
 /// The changes from `before` to `after` that concern these receivers, and those that they may have been sent while
-/// brokers in `came_or_went` were registered, or were not.
+/// brokers in `came_or_went` were running, or were not.
 pub(super) fn changes(
     before: &MetadataImage,
     after: &MetadataImage,
@@ -312,9 +306,8 @@ pub(super) fn changes(
 ) -> Changes {
     let difference = Difference::between(before, after, came_or_went);
     let sees_deputies = receivers.values().any(|receiver| receiver.mode == ControllerMode::ZooKeeper);
-    let differs_with_controller =
-        || deputy_at_each(before) != deputy_at_each(after) || !running_brokers(before).eq(running_brokers(after));
-    let brokers = live_brokers(before) != live_brokers(after) || sees_deputies && differs_with_controller();
+    let brokers = !live_brokers(before).eq(live_brokers(after))
+        || sees_deputies && deputy_at_each(before) != deputy_at_each(after);
     let mut changes = Changes { brokers, ..Changes::default() };
     let mut stopped: BTreeMap<NodeId, Stops<'_>> = BTreeMap::new();
     let mut stop = |id: NodeId, key, name, epoch| {

@@ -430,7 +430,7 @@ impl<'a> Saying<'a> {
         among_brokers: &BTreeMap<String, Endpoint>,
         image: &'a MetadataImage,
     ) -> Self {
-        let live_brokers = live_brokers(image);
+        let live_brokers: Arc<[_]> = live_brokers(image).collect();
         let with_controller = match among_brokers.is_empty() {
             true => Arc::clone(&live_brokers),
             false => live_brokers_with(controller.id, image, among_brokers),

@@ -140,15 +140,15 @@ impl Broker {
 
 /// What a broker that was sent everything should report to its clients, computed from the image alone.
 pub(crate) fn cache_of(image: &MetadataImage) -> Cache {
-    let live = image
-        .cluster()
-        .brokers()
-        .map(|(id, broker)| (id, LiveBroker { id, endpoints: broker.endpoints.clone(), rack: broker.rack.clone() }));
+    let leads = |id: NodeId| image.topics().all_partitions().any(|(_, it)| it.leader == Some(id));
+    let live =
+        image.cluster().brokers().filter(|(id, broker)| !broker.fenced || leads(*id)).map(|(id, broker)| {
+            (id, LiveBroker { id, endpoints: broker.endpoints.clone(), rack: broker.rack.clone() })
+        });
     let mut cache = Cache { live: live.collect(), ..Cache::default() };
     for (key, registration) in image.topics().all_partitions() {
         let name = image.topics().name(key.topic_id).expect("a partition has a topic").to_string();
-        let registered = |id: &&NodeId| image.cluster().broker(**id).is_some();
-        let offline = registration.replicas.iter().filter(|id| !registered(id)).copied().collect();
+        let offline = registration.replicas.iter().filter(|id| !cache.live.contains_key(id)).copied().collect();
         cache.ids.insert(name.clone(), key.topic_id);
         cache.partitions.entry(name).or_default().insert(key.partition, (Arc::clone(registration), offline));
     }

@@ -207,13 +207,13 @@ fn after(records: &[MetadataRecord]) -> Vec<String> {
     lines(&plan(&mut propagator, &apply(&before, records)))
 }
 
-const ALL: &str = "a#1-0 leader 1 epoch 5; a#1-1 leader 3 epoch 5; b#2-0 leader 2 epoch 5 offline 7";
+const ALL: &str = "a#1-0 leader 1 epoch 5; a#1-1 leader 3 epoch 5; b#2-0 leader 2 epoch 5 offline 6,7";
 
 #[test]
 fn after_a_claim_everybody_in_zookeeper_mode_is_told_everything() {
     let mut propagator = Propagator::new(controller(7), "PLAINTEXT");
     let told = lines(&plan(&mut propagator, &start()));
-    let update = format!("update FULL live 1,2,3,4,5,6; {ALL}");
+    let update = format!("update FULL live 1,2,3,4,5; {ALL}");
     let everything = [
         "1: open".to_owned(),
         format!("1: {update}"),
@@ -252,10 +252,10 @@ fn the_next_controller_greets_brokers_and_tells_them_only_what_they_lack() {
         to("1: "),
         [
             "1: open",
-            "1: update INCREMENTAL live 1,2,3,4,5,6",
-            "1: update INCREMENTAL live 1,2,3,4,5,6",
+            "1: update INCREMENTAL live 1,2,3,4,5",
+            "1: update INCREMENTAL live 1,2,3,4,5",
             "1: lead INCREMENTAL at 2=host2:9092; a#1-0 leader 2 epoch 6.10 isr 1,2",
-            "1: update INCREMENTAL live 1,2,3,4,5,6; a#1-0 leader 2 epoch 6",
+            "1: update INCREMENTAL live 1,2,3,4,5; a#1-0 leader 2 epoch 6",
         ]
     );
     for id in ["2: ", "3: "] {
@@ -301,7 +301,7 @@ fn a_changed_partition_is_told_to_all_and_led_by_its_replicas() {
         c.leader = NodeId(2);
         c.isr = Some(nodes(&[2]));
     })]);
-    let update = "update INCREMENTAL live 1,2,3,4,5,6; a#1-0 leader 2 epoch 6";
+    let update = "update INCREMENTAL live 1,2,3,4,5; a#1-0 leader 2 epoch 6";
     let lead = "lead INCREMENTAL at 2=host2:9092; a#1-0 leader 2 epoch 6.10 isr 2";
     assert_eq!(
         told,
@@ -322,7 +322,7 @@ fn a_replica_that_leaves_is_deleted_and_one_that_joins_is_new() {
         c.replicas = Some(nodes(&[1, 5]));
         c.isr = Some(nodes(&[1]));
     })]);
-    let update = "update INCREMENTAL live 1,2,3,4,5,6; a#1-0 leader 1 epoch 5";
+    let update = "update INCREMENTAL live 1,2,3,4,5; a#1-0 leader 1 epoch 5";
     let lead = "lead INCREMENTAL at 1=host1:9092; a#1-0 leader 1 epoch 5.10 isr 1";
     assert_eq!(
         told,
@@ -341,9 +341,9 @@ fn a_replica_that_leaves_is_deleted_and_one_that_joins_is_new() {
 #[test]
 fn a_deleted_topic_has_leader_minus_two_and_its_replicas_go() {
     let told = after(&[RemoveTopicRecord { topic_id: id(2), ..Default::default() }.into()]);
-    // Of its replicas, 7 is on a broker that is not registered; 6 is fenced, so it is neither offline nor sent
+    // Of its replicas, 7 is on a broker that is not registered; 6 is fenced, so it is offline too, and is not sent
     // anything.
-    let update = "update INCREMENTAL live 1,2,3,4,5,6; b#2-0 gone from 2,6,7 offline 7";
+    let update = "update INCREMENTAL live 1,2,3,4,5; b#2-0 gone from 2,6,7 offline 6,7";
     assert_eq!(
         told,
         [
@@ -360,8 +360,8 @@ fn a_deleted_topic_has_leader_minus_two_and_its_replicas_go() {
 fn a_topic_made_anew_under_its_name_is_gone_before_it_comes() {
     let gone = RemoveTopicRecord { topic_id: id(2), ..Default::default() };
     let told = after(&[gone.into(), topic(3, "b"), partition(3, 0, &[2, 3])]);
-    let gone = "update INCREMENTAL live 1,2,3,4,5,6; b#2-0 gone from 2,6,7 offline 7";
-    let comes = "update INCREMENTAL live 1,2,3,4,5,6; b#3-0 leader 2 epoch 5";
+    let gone = "update INCREMENTAL live 1,2,3,4,5; b#2-0 gone from 2,6,7 offline 6,7";
+    let comes = "update INCREMENTAL live 1,2,3,4,5; b#3-0 leader 2 epoch 5";
     let lead = "lead INCREMENTAL at 2=host2:9092; b#3-0 leader 2 epoch 5.9 isr 2,3 new";
     assert_eq!(
         told,
@@ -385,13 +385,15 @@ fn a_topic_made_anew_under_its_name_is_gone_before_it_comes() {
 fn a_broker_that_registers_is_told_everything_and_the_others_where_it_is() {
     let told = after(&[registration(7, 70, true, false)]);
     // It has a replica, which was offline until now.
-    let others =
-        ["update INCREMENTAL live 1,2,3,4,5,6,7", "update INCREMENTAL live 1,2,3,4,5,6,7; b#2-0 leader 2 epoch 5"];
+    let others = [
+        "update INCREMENTAL live 1,2,3,4,5,7",
+        "update INCREMENTAL live 1,2,3,4,5,7; b#2-0 leader 2 epoch 5 offline 6",
+    ];
     let mut expected: Vec<_> =
         ["1", "2", "3", "5"].iter().flat_map(|id| others.iter().map(move |line| format!("{id}: {line}"))).collect();
     expected.extend([
         "7: open".to_owned(),
-        format!("7: update FULL live 1,2,3,4,5,6,7; {}", ALL.replace(" offline 7", "")),
+        format!("7: update FULL live 1,2,3,4,5,7; {}", ALL.replace(",7", "")),
         "7: lead FULL at 2=host2:9092; b#2-0 leader 2 epoch 5.9 isr 2,6,7".to_owned(),
     ]);
     assert_eq!(told, expected);
@@ -400,15 +402,16 @@ fn a_broker_that_registers_is_told_everything_and_the_others_where_it_is() {
 #[test]
 fn who_is_unfenced_is_told_everything_and_who_is_fenced_nothing_more() {
     let unfence = UnfenceBrokerRecord { id: NodeId(6), epoch: BrokerEpoch(6), ..Default::default() };
-    assert_eq!(
-        after(&[unfence.into()]),
-        [
-            "6: open".to_owned(),
-            format!("6: update FULL live 1,2,3,4,5,6; {ALL}"),
-            "6: lead FULL at 2=host2:9092; b#2-0 leader 2 epoch 5.9 isr 2,6,7".to_owned(),
-        ]
-    );
-    assert_eq!(after(&[fence(5)]), ["5: close"]);
+    let told = after(&[unfence.into()]);
+    let everything = [
+        "6: open".to_owned(),
+        format!("6: update FULL live 1,2,3,4,5,6; {}", ALL.replace("6,7", "7")),
+        "6: lead FULL at 2=host2:9092; b#2-0 leader 2 epoch 5.9 isr 2,6,7".to_owned(),
+    ];
+    assert!(told.ends_with(&everything), "{told:?}");
+    assert!(told.contains(&"1: update INCREMENTAL live 1,2,3,4,5,6; b#2-0 leader 2 epoch 5 offline 7".to_owned()));
+    let others = ["1", "2", "3"].map(|id| format!("{id}: update INCREMENTAL live 1,2,3,4"));
+    assert_eq!(after(&[fence(5)]), [&["5: close".to_owned()][..], &others].concat());
 }
 
 #[test]
@@ -442,7 +445,7 @@ fn a_broker_that_is_unregistered_is_gone_from_the_list_and_its_replicas_are_offl
     let gone = UnregisterBrokerRecord { broker_id: NodeId(3), broker_epoch: BrokerEpoch(3), ..Default::default() };
     let told = after(&[gone.into()]);
     let lines =
-        ["update INCREMENTAL live 1,2,4,5,6", "update INCREMENTAL live 1,2,4,5,6; a#1-1 leader 3 epoch 5 offline 3"];
+        ["update INCREMENTAL live 1,2,4,5", "update INCREMENTAL live 1,2,4,5; a#1-1 leader 3 epoch 5 offline 3"];
     let mut expected = vec!["3: close".to_owned()];
     expected.extend(["1", "2", "5"].iter().flat_map(|id| lines.iter().map(move |line| format!("{id}: {line}"))));
     assert_eq!(told, expected);
@@ -529,7 +532,7 @@ fn brokers_that_never_asked_find_the_controller_among_the_brokers() {
     assert_eq!((&endpoints["PLAINTEXT"], &endpoints["CLIENTS"]), (&at(7), &at(8)));
     assert_eq!(endpoints["OUTSIDE"].host, "broker4");
     // Once that broker is down, no client is sent there.
-    let [endpoints] = &seen(&plan(&mut propagator, &apply(&image, &[fence(reads_the_log)])))[..] else {
+    let [.., endpoints] = &seen(&plan(&mut propagator, &apply(&image, &[fence(reads_the_log)])))[..] else {
         panic!("it is told again")
     };
     assert_eq!(*endpoints, own);
@@ -549,8 +552,15 @@ fn a_broker_without_migration_settings_does_not_list_brokers_that_are_down() {
     let mut propagator = Propagator::new(controller(7), "PLAINTEXT").among_brokers(own.into());
     plan(&mut propagator, &image);
     let told = lines(&plan(&mut propagator, &apply(&image, &[fence(4), fence(5)])));
-    // Broker 6 has migration settings, so it may be serving clients although it is fenced.
-    assert!(told.contains(&"1: update INCREMENTAL live 1,2,3,6,3000".to_owned()), "{told:?}");
+    assert!(told.iter().any(|line| line.starts_with("1: update INCREMENTAL live 1,2,3,3000")), "{told:?}");
+}
+
+#[test]
+fn a_fenced_broker_with_migration_settings_is_live_while_it_leads_and_then_its_replicas_are_offline() {
+    assert_eq!(after(&[fence(3)]), ["3: close"]);
+    let told = after(&[fence(3), change(1, 1, |it| it.leader = NodeId(1))]);
+    let update = told.iter().rfind(|line| line.starts_with("2: update")).unwrap();
+    assert!(update.contains("live 1,2,4,5;") && update.contains("a#1-1 leader 1 epoch 6 offline 3"), "{told:?}");
 }
 
 /// What a broker without migration settings is sent in addition to everything when it comes back: the replicas that
@@ -566,7 +576,7 @@ fn a_broker_that_was_away_is_told_to_delete_what_the_log_has_taken_from_it_and_n
     };
     let moved = |replicas: &'static [i32]| change(1, 0, |c| c.replicas = Some(nodes(replicas)));
     let anew = [gone(2), topic(3, "b"), partition(3, 0, &[2, 3])];
-    let live = "2: update INCREMENTAL live 1,2,3,4,5,6";
+    let live = "2: update INCREMENTAL live 1,2,3,4,5";
     let cases: [(&str, &[MetadataRecord], &[&str]); 7] = [
         ("nothing", &[], &[]),
         ("a topic is deleted", &[gone(2)], &[&format!("{live}; b#2-0 gone from 2,6,7"), "2: stop; b-0 epoch -2"]),
