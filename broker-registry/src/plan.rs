@@ -134,6 +134,7 @@ pub struct Registrations {
 /// | asked, and has sent heartbeats | not: it was unregistered | nothing, until it asks again |
 /// | asked, says something else | this process | registered again with the same epoch |
 /// | heartbeats: caught up, or wants to be fenced | this process | unfenced, or fenced |
+/// | heartbeats: caught up, but in ZooKeeper mode and not in `/brokers/ids` | this process, fenced | nothing |
 /// | heartbeats: wants to shut down | this process, unfenced | in controlled shutdown |
 /// | may shut down ([`Departure::MayGo`](crate::Departure)) | this process, unfenced | fenced |
 /// | its session ended | by itself, unfenced | fenced |

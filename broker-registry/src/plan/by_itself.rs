@@ -85,7 +85,14 @@ fn with_session(
     if wanted != *registered && check_registration(request, view).is_ok() {
         return Some((register(wanted, RegistrationEpoch::Known(registered.epoch)), ChangeReason::Changed));
     }
-    heard(session, registered, view.metadata_version())
+    let decided = heard(session, registered, view.metadata_version());
+    decided.filter(|(_, reason)| *reason != ChangeReason::CaughtUp || !lacks_zookeeper(id, registered, view))
+}
+
+/// Whether a broker in ZooKeeper mode is known to have no session there, for example after a long pause. It reads
+/// ZooKeeper while it handles LeaderAndIsr, and if that fails, it follows no leader until the next election.
+fn lacks_zookeeper(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<'_>) -> bool {
+    registered.is_migrating_zk_broker && view.watched.is_some_and(|brokers| !brokers.contains_key(&id))
 }
 
 fn register(registration: BrokerRegistration, epoch: RegistrationEpoch) -> RegistrationChange {

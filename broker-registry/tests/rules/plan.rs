@@ -303,6 +303,26 @@ fn heartbeats_fence_unfence_and_shut_down() {
     assert_eq!(step(Heartbeat { want_shutdown: true, ..heartbeat(epoch) }), (true, false), "it may go at once");
 }
 
+#[test]
+fn a_broker_in_zookeeper_mode_stays_fenced_while_it_is_known_to_have_no_session_there() {
+    type Event = fn(&mut World);
+    let events: [Event; 2] = [|world| world.come(1, 9), |world| world.watched = None];
+    for event in events {
+        let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
+        world.come(2, 5);
+        world.ask(zk_request(1, 1)).unwrap();
+        world.settle();
+        world.beat(1, heartbeat(world.epoch(1))).unwrap();
+        let is_fenced = |world: &mut World| {
+            world.settle();
+            world.image.cluster().broker(NodeId(1)).unwrap().fenced
+        };
+        assert!(is_fenced(&mut world));
+        event(&mut world);
+        assert!(!is_fenced(&mut world));
+    }
+}
+
 /// Brokers 1 to 3 are unfenced, and 1 leads a partition. Returns their epochs.
 fn led_by_the_first(mut world: World, request: fn(i32, u64) -> RegistrationRequest) -> (World, [BrokerEpoch; 3]) {
     let version = world.view().metadata_version();
@@ -368,7 +388,8 @@ fn a_broker_that_shuts_down_hands_over_and_goes_once_the_others_know() {
 /// Brokers in ZooKeeper mode learn about leaders from requests; in a quiet log they seem to lag for ever.
 #[test]
 fn nobody_waits_for_brokers_in_zookeeper_mode_to_read_the_log() {
-    let world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
+    let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
+    (1..=3).for_each(|id| world.come(id, 5));
     let (mut world, [first, ..]) = led_by_the_first(world, zk_request);
     let wants = Heartbeat { want_shutdown: true, ..heartbeat(first) };
     assert_eq!(world.beat(1, wants), Ok(Some(Departure::HandsOver)));
@@ -449,6 +470,7 @@ fn a_broker_that_was_unregistered_stays_so_until_it_asks_again() {
 #[test]
 fn the_same_process_that_asks_again_keeps_its_epoch_and_another_does_not() {
     let mut world = World::new();
+    world.come(1, 5);
     world.ask(zk_request(1, 1)).unwrap();
     world.settle();
     let epoch = world.epoch(1);

@@ -49,6 +49,7 @@ fn each_rule_refuses_with_kafkas_error() {
             "a live session of another process",
             zk(),
             |w, _| {
+                w.come(1, 5);
                 w.ask(zk_request(1, 9)).unwrap();
                 w.settle();
                 w.beat(1, heartbeat(w.epoch(1))).unwrap();
@@ -72,6 +73,7 @@ fn each_rule_refuses_with_kafkas_error() {
             "unfenced in the log, and not heard since a failover",
             zk(),
             |w, _| {
+                w.come(1, 5);
                 w.ask(zk_request(1, 9)).unwrap();
                 w.settle();
                 w.beat(1, heartbeat(w.epoch(1))).unwrap();
