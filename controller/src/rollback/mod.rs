@@ -26,6 +26,7 @@ use store_kraft::{KraftLog, QuorumLog, QuorumSeal};
 use store_zk::ZkStore;
 use store_zk::client::ZkConnector;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
 use crate::directory::at_rest::LogAtRest;
 use crate::directory::data_dir::DataDir;
@@ -37,6 +38,11 @@ use crate::process::{Controller, not_opened, zk_store};
 use crate::quorum::leads;
 use crate::rollback::report::{RollbackReport, Where};
 use crate::rollback::seal::{Seal, SealKeeper};
+use crate::takeover::proof::proof_topic_names;
+
+/// How long a rollback waits for the topics of a proof to be deleted. A broker that works needs a second or two.
+const PROOF_ENDS_WITHIN: Duration = Duration::from_secs(10);
+const PROOF_POLL: Duration = Duration::from_millis(100);
 
 /// The options of a rollback.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -122,7 +128,8 @@ impl Work {
             return Ok(RollbackReport { unseen_restarts, ..report.with_brokers_in_kraft_mode(&in_kraft_mode) });
         }
         let done = roll_back(&self.ports, self.handle.as_ref(), self.options()).await.map_err(refused)?;
-        Ok(RollbackReport::done(self.place, state, &done, &brokers))
+        let leftover_topics = proof_topic_names(&self.ports.log.image()).map(ToString::to_string).collect();
+        Ok(RollbackReport { leftover_topics, ..RollbackReport::done(self.place, state, &done, &brokers) })
     }
 }
 
@@ -242,6 +249,11 @@ impl Controller {
     /// the role was given back, every change is refused from then on, and the rollback is finished as soon as ZooKeeper
     /// answers.
     pub async fn rollback(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
+        // A broker that has just been restarted is proving itself, and nobody would delete its topic afterwards.
+        let deadline = Instant::now() + if order.dry_run { Duration::ZERO } else { PROOF_ENDS_WITHIN };
+        while proof_topic_names(&self.giving_back.log.image()).next().is_some() && Instant::now() < deadline {
+            sleep(PROOF_POLL).await;
+        }
         self.giving_back.run(order).await
     }
 

@@ -82,6 +82,8 @@ pub struct RollbackReport {
     /// Brokers whose restart no controller has seen: as long as they run, a rollback is refused.
     #[serde(default)]
     pub unseen_restarts: Vec<i32>,
+    /// Empty topics that were created to prove a broker, and that the rollback has left in ZooKeeper.
+    pub leftover_topics: Vec<String>,
     /// The broker that is the controller now.
     pub elected: Option<i32>,
     /// The KRaft controller of another log, if that one is active now.
@@ -232,6 +234,12 @@ impl RollbackReport {
             lines.push(format!("broker {id} is the controller, seen after {seconds:.3} s"));
         }
         lines.extend(self.migrating_anew.map(|id| format!("KRaft controller {id} of another log is active now")));
+        lines.extend(self.leftover_topics.iter().map(|topic| {
+            format!(
+                "if the empty topic {topic}, which the controllers created to test a broker, is still there, delete it: \
+                 kafka-topics.sh --bootstrap-server BROKER --delete --topic {topic}"
+            )
+        }));
         lines.extend(self.troubles.iter().map(|trouble| format!("  {trouble}")));
         lines
     }

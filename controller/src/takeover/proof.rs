@@ -36,10 +36,14 @@ pub(super) fn lacks(
     lacks
 }
 
-/// The topics that the proof has created, a sentence for each.
+/// The topics that the proof has created.
+pub(crate) fn proof_topic_names(image: &MetadataImage) -> impl Iterator<Item = &str> {
+    proof_topics(image).filter_map(|id| Some(&**image.topics().name(id)?))
+}
+
+/// The same, a sentence for each.
 pub(crate) fn undeleted_topics(image: &MetadataImage) -> impl Iterator<Item = String> {
-    let names = proof_topics(image).filter_map(|id| image.topics().name(id));
-    names.map(|name| format!("topic {name}, which the proof has created, is not deleted yet"))
+    proof_topic_names(image).map(|name| format!("topic {name}, which the proof has created, is not deleted yet"))
 }
 
 /// Whether a broker has compared the topic ids on its disks with the log's, and found them equal. It does that for

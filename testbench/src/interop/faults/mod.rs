@@ -13,6 +13,7 @@ mod early_dry_run;
 mod emptied_directory;
 mod failed_disk;
 mod failing_trial;
+mod hasty_rollback;
 mod hidden_settings;
 mod interrupted_takeover;
 mod left_out_broker;
@@ -21,6 +22,7 @@ mod no_spare_replica;
 mod old_tools;
 mod permanent_trial;
 mod recreated_topic;
+mod refused_log;
 mod regranted_right;
 mod removed_flag;
 mod report;
@@ -116,6 +118,8 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },
     Scenario { name: "user-deleted-later", labels: &[], run: |run| Box::pin(deleted_user::run_after_hand_over(run)) },
     Scenario { name: "regranted-right", labels: &[], run: |run| Box::pin(regranted_right::run(run)) },
+    Scenario { name: "hasty-rollback", labels: &[], run: |run| Box::pin(hasty_rollback::run(run)) },
+    Scenario { name: "refused-log", labels: &[], run: |run| Box::pin(refused_log::run(run)) },
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
 ];
 

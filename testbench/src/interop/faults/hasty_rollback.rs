@@ -1,0 +1,25 @@
+//! `rollback` runs while a restarted broker proves itself with a topic of the controllers.
+
+use broker_service::decide::prompt::PROOF_TOPIC_PREFIX;
+use controller::failure::Failure;
+
+use crate::harness::{Cluster, Run, Setup, until};
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+    cluster.fill_topic("orders", &[&[0]], 100).await?;
+    cluster.take_over().await?;
+
+    run.step("broker 1 is restarted, and `rollback` runs as soon as it has to prove itself");
+    cluster.brokers[1].stop().await?;
+    cluster.brokers[1].launch()?;
+    let find_topic = async || {
+        let topics = cluster.zookeeper.children("/brokers/topics").await?;
+        Ok::<_, Failure>(topics.into_iter().find(|name| name.starts_with(PROOF_TOPIC_PREFIX)))
+    };
+    until("the proof has a topic", async || matches!(find_topic().await, Ok(Some(_)))).await?;
+    cluster.operator.require(&["rollback"]).await?;
+    let left = find_topic().await?;
+    run.check("no topic of ours is left", left.is_none(), left.as_deref().unwrap_or("none is"));
+    cluster.check_works().await
+}

@@ -1,0 +1,31 @@
+//! For a while the controllers don't let a broker in KRaft mode read the log, because of a mistake in `super.users`.
+
+use std::time::Duration;
+
+use controller::failure::Failure;
+use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
+
+use crate::harness::{Cluster, Run, Setup};
+
+/// A broker that treats a refusal as fatal has ended within this time.
+const REFUSED_FOR: Duration = Duration::from_secs(20);
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(1)).await?;
+    cluster.fill_topic("orders", &[&[0]], 100).await?;
+    cluster.take_over().await?;
+    cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
+    cluster.operator.require(&["finalize", "--yes"]).await?;
+
+    run.step("the controller starts with an authorizer, and the broker is no super user");
+    cluster.controllers.settings.set("authorizer.class.name", STANDARD_AUTHORIZER);
+    cluster.controllers.settings.set("super.users", "User:somebody-else");
+    cluster.start_controllers().await?;
+    cluster.brokers[0].wait_for_log("CLUSTER_AUTHORIZATION_FAILED").await?;
+    tokio::time::sleep(REFUSED_FOR).await;
+
+    run.step("the mistake is corrected");
+    cluster.controllers.settings.set("super.users", "User:ANONYMOUS");
+    cluster.start_controllers().await?;
+    cluster.check_works().await
+}
