@@ -44,7 +44,7 @@ final class ControllerProcess {
     void awaitChecks() throws IOException {
         long until = System.currentTimeMillis() + READY_MAX_MS;
         for (String said = ""; !said.contains("zk2kraft go"); said = readLog()) {
-            if (said.contains("can't be served") || System.currentTimeMillis() > until) {
+            if (said.contains("can't be served") || said.contains("CLUSTER_AUTHORIZATION_FAILED") || System.currentTimeMillis() > until) {
                 throw new IOException("refused: " + said.lines().reduce("", (earlier, later) -> later));
             }
             try {

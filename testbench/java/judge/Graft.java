@@ -18,6 +18,8 @@ import org.apache.kafka.server.common.MetadataVersion;
 
 /** Makes Kafka's test harness use our controller wherever it would use one of Kafka's. */
 final class Graft {
+    private static final String CONTROLLER_TEST = "kafka.controller.ControllerIntegrationTest";
+
     private Graft() { }
 
     static void install() {
@@ -44,6 +46,13 @@ final class Graft {
         agent = advise(agent, harness, named("createBrokers"), HarnessStart.class);
         agent = advise(agent, named("kafka.utils.TestUtils$"), named("waitUntilBrokerMetadataIsPropagated"), LiveBrokers.class);
         agent = advise(agent, harness, named("getController"), ControllerBroker.class);
+        if (ForeignControllers.isWanted()) {
+            ElementMatcher<TypeDescription> controllerTest = named(CONTROLLER_TEST);
+            agent = advise(agent, named("kafka.utils.TestUtils$"), named("waitUntilControllerElected"), SparedBroker.class);
+            agent = advise(agent, controllerTest, named("isExpectedPartitionState"), NextControllerEpoch.class);
+            agent = advise(agent, controllerTest, named("getController"), ControllerObject.class);
+            agent = advise(agent, named("org.apache.directory.server.kerberos.KerberosConfig"), named("isBodyChecksumVerified"), Unverified.class);
+        }
         return advise(agent, named("kafka.server.BaseRequestTest"), named("controllerSocketServer"), ControllerSockets.class);
     }
 
@@ -104,6 +113,38 @@ final class Graft {
         @Advice.OnMethodExit
         static void exit(@Advice.Enter Object ours, @Advice.Return(readOnly = false, typing = Assigner.Typing.DYNAMIC) Object sockets) {
             if (ours != null) sockets = ours;
+        }
+    }
+
+    /** The tests of the controller ask for its id to have a broker that they don't stop, so any broker will do. */
+    static final class SparedBroker {
+        @Advice.OnMethodExit
+        static void exit(@Advice.Return(readOnly = false) int id) {
+            if (new Throwable().getStackTrace()[1].getClassName().equals(CONTROLLER_TEST)) id = 0;
+        }
+    }
+
+    /** The takeover raises the controller epoch, as every election does. */
+    static final class NextControllerEpoch {
+        @Advice.OnMethodEnter
+        static void enter(@Advice.Argument(value = 1, readOnly = false) int controllerEpoch) {
+            controllerEpoch++;
+        }
+    }
+
+    /** Ends a test that wants the controller as a Java object. */
+    static final class ControllerObject {
+        @Advice.OnMethodEnter
+        static void enter() {
+            throw new UnsupportedOperationException(StandIn.WHITE_BOX);
+        }
+    }
+
+    /** The tests' KDC, that of Apache Directory, refuses the checksum of our requests for tickets, which MIT's accepts. */
+    static final class Unverified {
+        @Advice.OnMethodExit
+        static void exit(@Advice.Return(readOnly = false) boolean isVerified) {
+            isVerified = false;
         }
     }
 

@@ -31,7 +31,7 @@ public final class Takeover {
 
     /** The brokers that the current test has started. */
     private static final List<KafkaServer> BROKERS = new ArrayList<>();
-    private static boolean isHarnessStarting;
+    private static boolean isHarnessStarting, hasBeenRefused;
     private static Takeover current;
 
     private final Path folder = Files.createTempDirectory("judged-");
@@ -59,10 +59,16 @@ public final class Takeover {
             current.controller.awaitChecks();
             ControllerProcess.run("go", "--data-dir", current.dataDirectory());
         } catch (IOException | GeneralSecurityException | RuntimeException error) {
+            hasBeenRefused = true;
             // The test may not have a reference to them yet, and their threads would fail the next test.
             BROKERS.forEach(KafkaServer::shutdown);
             throw new IllegalStateException("the brokers were not taken over", error);
         }
+    }
+
+    /** Whether the brokers of any test so far were not taken over. */
+    static synchronized boolean hasBeenRefused() {
+        return hasBeenRefused;
     }
 
     /** Ends the controller of a test, and returns whether the test has started a broker. */

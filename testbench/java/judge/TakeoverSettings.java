@@ -16,6 +16,7 @@ import java.util.Map;
 import java.util.Properties;
 import java.util.function.Function;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import javax.crypto.EncryptedPrivateKeyInfo;
 import javax.crypto.SecretKeyFactory;
 import javax.crypto.spec.PBEKeySpec;
@@ -32,6 +33,8 @@ import scala.jdk.javaapi.CollectionConverters;
 
 /** What an operator would give to {@code migrate}, derived from a broker's configuration: flags, and the files that they name. */
 final class TakeoverSettings {
+    private static final String KRB5_CONF = "java.security.krb5.conf";
+
     final List<String> flags = new ArrayList<>();
     /** The controller's port at each of the broker's listeners. */
     final Map<ListenerName, Integer> ports = new HashMap<>();
@@ -47,7 +50,7 @@ final class TakeoverSettings {
         broker.originals().forEach((key, value) -> {
             if (value != null) file.setProperty(key, text(value));
         });
-        file.stringPropertyNames().stream().filter(key -> !key.matches("(listener\\.name\\..*\\.)?(ssl|sasl)\\..*"))
+        file.stringPropertyNames().stream().filter(key -> !key.matches("(listener\\.name\\..*\\.)?(ssl|sasl)\\..*|zookeeper.metadata.migration.enable"))
             .forEach(key -> controller.setProperty(key, file.getProperty(key)));
         ListenerName between = broker.interBrokerListenerName();
         flags.addAll(List.of("--broker-listener", "127.0.0.1:" + ForeignControllers.freePort(), "--inter-broker-listener", between.value()));
@@ -60,6 +63,9 @@ final class TakeoverSettings {
             if (protocol.endsWith("SSL")) addCertificates(name);
         }
         if (JaasUtils.isZkSaslEnabled()) addZooKeeperLogin();
+        // The controller can't load these classes, and the operator has to say that the cluster can do without.
+        Stream.of("create.topic.policy.class.name", "alter.config.policy.class.name", "client.quota.callback.class")
+            .filter(file::containsKey).forEach(key -> controller.setProperty("zk2kraft.accept." + key, "true"));
         // No broker comes in KRaft mode, but with an authorizer the controller refuses an anonymous listener for them.
         controller.setProperty("listener.name.controller.sasl.enabled.mechanisms", "PLAIN");
         controller.setProperty("listener.name.controller.plain.sasl.jaas.config", PlainLoginModule.class.getName() + " required user_broker=\"unused\";");
@@ -81,10 +87,12 @@ final class TakeoverSettings {
         Map<String, ?> login = Configuration.getConfiguration().getAppConfigurationEntry("Client")[0].getOptions();
         String lines = "username=" + login.get("username") + "\npassword=" + login.get("password") + "\n";
         controller.setProperty("zookeeper.auth.sasl.file", Files.writeString(folder.resolve("zookeeper-login"), lines).toString());
+        // Some tests secure znodes although their brokers don't.
+        controller.setProperty("zookeeper.set.acl", "true");
     }
 
     /** The controller accepts the users that the broker accepts, and logs in as the broker does. */
-    private void addLogins(ListenerName listener) {
+    private void addLogins(ListenerName listener) throws IOException {
         Map<String, Object> settings = broker.valuesWithPrefixOverride(listener.configPrefix());
         String mechanisms = text(settings.get("sasl.enabled.mechanisms"));
         controller.setProperty(listener.configPrefix() + "sasl.enabled.mechanisms", mechanisms);
@@ -96,11 +104,28 @@ final class TakeoverSettings {
             String jaas = entry.getOptions().entrySet().stream().map(it -> " " + it.getKey() + "=\"" + it.getValue() + "\"")
                 .collect(Collectors.joining("", entry.getLoginModuleName() + " required", ";"));
             controller.setProperty(listener.saslMechanismConfigPrefix(mechanism) + "sasl.jaas.config", jaas);
+            if (mechanism.equals("GSSAPI")) addRealm(controller, entry);
             if (listener.equals(broker.interBrokerListenerName()) && mechanism.equals(broker.saslMechanismInterBrokerProtocol())) {
                 client.setProperty("sasl.mechanism", mechanism);
                 client.setProperty("sasl.jaas.config", jaas);
+                if (mechanism.equals("GSSAPI")) addRealm(client, entry);
+                if (mechanism.equals("OAUTHBEARER")) addUnsignedToken(entry);
             }
         }
+    }
+
+    private static void addRealm(Properties file, AppConfigurationEntry login) {
+        file.setProperty(KRB5_CONF, System.getProperty(KRB5_CONF));
+        file.setProperty("sasl.kerberos.service.name", text(login.getOptions().get("serviceName")));
+    }
+
+    /** The tests' brokers make up their own tokens, which the controller does not do. */
+    private void addUnsignedToken(AppConfigurationEntry login) throws IOException {
+        long now = System.currentTimeMillis() / 1000;
+        String claims = "{\"sub\":\"%s\",\"iat\":%d,\"exp\":%d}".formatted(login.getOptions().get("unsecuredLoginStringClaim_sub"), now, now + 3600);
+        String token = Stream.of("{\"alg\":\"none\"}", claims, "").map(it -> Base64.getUrlEncoder().withoutPadding().encodeToString(it.getBytes()))
+            .collect(Collectors.joining("."));
+        client.setProperty("sasl.oauthbearer.token.endpoint.url", "file:" + Files.writeString(folder.resolve("token"), token));
     }
 
     /** The controller shows the broker's own certificate, because the tests' trust stores are complete already. */

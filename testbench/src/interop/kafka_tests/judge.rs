@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 use zk2kraft::cli::Shell;
 
 use super::Judged;
+use super::classes::Exceptions;
 use super::results::ClassResult;
 use crate::interop::controllers_login::ControllersLogin;
 use crate::interop::lab::failed;
@@ -161,7 +162,7 @@ impl Judge {
         Ok(Self { java, class_path: format!("{}:{jars}", classes.display()), agent, folder })
     }
 
-    /// Runs a class, or `CLASS#METHOD(TYPES)`, to its end.
+    /// Runs a class, or `CLASS#METHOD(TYPES)`, to its end. Its output is kept if a test fails that is not among the `exceptions`.
     ///
     /// # Errors
     /// It can't be run, wrote no results, or takes longer than half an hour.
@@ -170,6 +171,7 @@ impl Judge {
         class: &str,
         judged: Judged,
         conditions: &Conditions,
+        exceptions: Option<&Exceptions>,
     ) -> Result<ClassResult, Failure> {
         let name: String = class.chars().map(|c| if c.is_alphanumeric() || c == '.' { c } else { '_' }).collect();
         let place = self.folder.join(format!("{name}-{judged:?}"));
@@ -192,6 +194,7 @@ impl Judge {
         arguments.push(format!("-javaagent:{}", self.agent.display()));
         arguments.push(format!("-Djava.io.tmpdir={}", temporary.display()));
         arguments.push(format!("-Djudge.zookeeper={}", conditions.zookeeper_mode));
+        arguments.push(format!("-Djudge.refused={}", exceptions.is_some_and(|it| it.contains_key("*"))));
         if judged == Judged::Ours {
             arguments.push(format!("-Djudge.controller={}", own::program()?.display()));
             arguments.extend(conditions.properties(&self.java, &place).map_err(|error| not_run(error.to_string()))?);
@@ -206,10 +209,19 @@ impl Judge {
             command.current_dir(&place).stdin(std::process::Stdio::null()).stdout(output);
         });
         let process = process.map_err(|error| not_run(error.to_string()))?;
+        let keep_output = || {
+            let kept = tempfile::NamedTempFile::with_prefix(format!("{name}-"))?.into_temp_path().keep()?;
+            fs::rename(&log, &kept).map(|()| kept)
+        };
         let deadline = Instant::now() + CLASS_MAX;
         while process.ended().is_none() {
             if Instant::now() > deadline {
-                return Err(not_run(format!("no end after {} minutes", CLASS_MAX.as_secs() / 60)));
+                let kept = keep_output().map_err(|error| not_run(error.to_string()))?;
+                return Err(not_run(format!(
+                    "no end after {} minutes: see {}",
+                    CLASS_MAX.as_secs() / 60,
+                    kept.display()
+                )));
             }
             sleep(POLL).await;
         }
@@ -218,10 +230,13 @@ impl Judge {
             return Err(not_run(tail(&fs::read_to_string(&log).unwrap_or_default(), TAIL_LINES)));
         }
         let disturbances = fs::read_to_string(place.join(DISTURBANCES)).unwrap_or_default().lines().count();
+        let mut result = ClassResult::read(&text).map_err(not_run)?;
+        exceptions.into_iter().for_each(|exceptions| result.except(exceptions));
+        let output = (!result.failed.is_empty()).then(keep_output).transpose();
+        let output = output.map_err(|error| not_run(error.to_string()))?;
         // Hundreds of brokers leave their logs there.
         drop(fs::remove_dir_all(&place));
-        let result = ClassResult::read(&text).map_err(not_run)?;
-        Ok(ClassResult { disturbances, ..result })
+        Ok(ClassResult { disturbances, output, ..result })
     }
 }
 

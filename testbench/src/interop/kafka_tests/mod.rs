@@ -78,24 +78,23 @@ pub(super) async fn run(lab: &Lab, options: &KafkaTestsOptions, quick: bool) -> 
     let mut runs = Vec::new();
     for class in &wanted {
         for &controllers in judged {
-            runs.push(
-                judge.run(class, controllers, &conditions).map(move |result| (class.as_str(), controllers, result)),
-            );
+            let exceptions = class.split('#').next().and_then(|class| known.get(class));
+            let run = judge.run(class, controllers, &conditions, exceptions.filter(|_| controllers == Judged::Ours));
+            runs.push(run.map(move |result| (class.as_str(), controllers, result)));
         }
     }
     let mut runs = stream::iter(runs).buffer_unordered(options.jobs.max(1));
     while let Some((class, controllers, result)) = runs.next().await {
-        let mut result = match result {
+        let result = match result {
             Ok(result) => result,
             Err(failure) => {
-                findings.not_run(failure.lines().join(": "));
+                let reason = failure.lines().join(": ");
+                lab.note(&reason);
+                findings.not_run(reason);
                 continue;
             }
         };
         if controllers == Judged::Ours {
-            if let Some(exceptions) = class.split('#').next().and_then(|class| known.get(class)) {
-                result.except(exceptions);
-            }
             for NamedTest { name, reason } in &result.failed {
                 findings.broken(format!("{class} {name}: {reason}"));
             }
@@ -107,6 +106,7 @@ pub(super) async fn run(lab: &Lab, options: &KafkaTestsOptions, quick: bool) -> 
         ));
         // Report failures immediately, because the whole run takes long.
         result.failed.iter().for_each(|test| lab.note(format_args!("  {}: {}", test.name, test.reason)));
+        result.output.iter().for_each(|file| lab.note(format_args!("  the output is in {}", file.display())));
         rows.push(Row { class, controllers, result });
     }
     if rows.iter().all(|row| row.result.counts() == [0; 5]) {

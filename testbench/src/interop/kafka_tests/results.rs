@@ -1,5 +1,7 @@
 //! Reads the results of a class of Kafka's tests, as `java/judge/Results.java` writes them.
 
+use std::path::PathBuf;
+
 use serde::Serialize;
 
 use super::classes::{Exception, Exceptions};
@@ -31,6 +33,8 @@ pub(super) struct ClassResult {
     /// How often a leading controller was killed or suspended meanwhile.
     pub(super) disturbances: usize,
     pub(super) seconds: f64,
+    /// The file with what the brokers and the controller have logged, if a test has failed.
+    pub(super) output: Option<PathBuf>,
 }
 
 impl ClassResult {
