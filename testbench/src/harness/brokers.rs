@@ -138,6 +138,11 @@ impl Broker {
         self.server()?.wait_for(|log| log.contains(text), STEP_MAX, &what).await.map_err(Failure::failed)
     }
 
+    /// What it has logged since its last start; empty if it does not run.
+    pub(crate) fn log(&self) -> String {
+        self.server.as_ref().map(KafkaServer::log).unwrap_or_default()
+    }
+
     /// Whether it was started, and not stopped since.
     pub(crate) fn is_started(&self) -> bool {
         self.server.is_some()

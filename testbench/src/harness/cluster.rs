@@ -103,7 +103,7 @@ impl<'a> Cluster<'a> {
 
     /// Gives the brokers Kafka's migration settings for their next start. The controllers then take over without `go`.
     pub(crate) fn use_migration_settings(&mut self) {
-        self.controllers.among_brokers = None;
+        self.controllers.expect_migration_settings();
         let voters = self.controllers.voters.to_string();
         self.brokers.iter_mut().for_each(|broker| in_migration_mode(&mut broker.settings, &voters));
     }

@@ -30,7 +30,7 @@ pub(crate) struct Controllers {
     /// Their addresses for brokers in KRaft mode.
     pub(crate) voters: Voters,
     /// Their addresses of `--one-restart`, with the host name `localhost`; `None` if the brokers have migration settings.
-    pub(super) among_brokers: Option<Voters>,
+    among_brokers: Option<Voters>,
     fleet: Option<Fleet>,
 }
 
@@ -50,6 +50,11 @@ impl Controllers {
             among_brokers: Some(Voters(addresses("localhost")?)),
             fleet: None,
         })
+    }
+
+    /// Leaves out `--one-restart` from their next start on.
+    pub(crate) fn expect_migration_settings(&mut self) {
+        self.among_brokers = None;
     }
 
     /// The file with [`Self::settings`].

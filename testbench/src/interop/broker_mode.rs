@@ -5,13 +5,27 @@ use kafka_config::Properties;
 /// All listeners of brokers and controllers in these tests.
 pub(super) const SECURITY_PROTOCOLS: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT";
 
+const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+
 /// ZooKeeper mode, with the migration flag and the controllers' addresses.
 pub(crate) fn in_migration_mode(properties: &mut Properties, voters: &str) {
     properties.set("zookeeper.metadata.migration.enable", true);
     properties.set("controller.quorum.voters", voters);
     properties.set("controller.listener.names", "CONTROLLER");
-    properties.set("listener.security.protocol.map", SECURITY_PROTOCOLS);
+    let protocols = match properties.get(PROTOCOL_MAP) {
+        Some(own) if own.contains("CONTROLLER:") => own.to_owned(),
+        Some(own) => format!("{own},CONTROLLER:PLAINTEXT"),
+        None => SECURITY_PROTOCOLS.to_owned(),
+    };
+    properties.set(PROTOCOL_MAP, protocols);
     properties.set("broker.id.generation.enable", false);
+}
+
+/// Plain ZooKeeper mode again, after a rollback.
+pub(crate) fn out_of_migration_mode(properties: &mut Properties) {
+    for key in ["zookeeper.metadata.migration.enable", "controller.quorum.voters", "controller.listener.names"] {
+        properties.remove(key);
+    }
 }
 
 /// KRaft mode, without ZooKeeper.

@@ -9,6 +9,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use super::clients::Answers;
 use crate::kafka::KafkaConnection;
 use crate::kafka::acl::{TOPIC, describe_all};
 
@@ -42,4 +43,41 @@ pub(super) async fn read_settings(
         lines.extend(user.credential_infos.iter().map(|it| format!("{} has {it:?}", user.user)));
     }
     Ok(lines)
+}
+
+/// The quotas of users and clients that a broker in ZooKeeper mode enforces, according to its log (`ClientQuotaManager`).
+pub(super) fn quotas_in_effect(log: &str) -> Answers {
+    let mut quotas = Answers::new();
+    for line in log.lines().filter_map(|line| Some(line.rsplit_once(" (kafka.server.")?.0)) {
+        if let Some((quota, value)) = line.split_once(" Changing ").and_then(|(_, it)| it.rsplit_once(" to ")) {
+            quotas.insert(format!("quota: {quota}"), value.to_owned());
+        } else if let Some((_, quota)) = line.split_once(" Removing ") {
+            quotas.remove(&format!("quota: {quota}"));
+        }
+    }
+    quotas.retain(|question, _| question.contains(" quota for "));
+    quotas
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_line_about_a_quota_counts() {
+        let log = [
+            "Changing PRODUCE quota for user bob to 100.0",
+            "Changing FETCH quota for client-id way to go to 7.0",
+            "Changing PRODUCE quota for default user to 1.0",
+            "Changing PRODUCE quota for user bob to 200.0",
+            "Removing PRODUCE quota for default user",
+            "Changing the state to online",
+        ];
+        let log = log.map(|line| format!("[12:00:00,000] INFO {line} (kafka.server.ClientQuotaManager)\n")).concat();
+        let expected = [("FETCH quota for client-id way to go", "7.0"), ("PRODUCE quota for user bob", "200.0")];
+        assert_eq!(
+            quotas_in_effect(&log),
+            expected.map(|(it, value)| (format!("quota: {it}"), value.to_owned())).into()
+        );
+    }
 }

@@ -95,7 +95,7 @@ const EXPLANATIONS: &[Explanation] = &[
         text: "Replicas can be assigned to a broker that is down. New topics, new partitions and reassignments may use it, and then have a replica \
                that is out of sync until it is back: with three brokers, one of them down, a topic with three replicas used to be \
                refused. The name of a deleted topic is free at once. A partition with no running replica at all is refused, where \
-               it used to be created without a leader.",
+               it used to be created without a leader, and so is a replica on a broker that has never run.",
         covers: |it, when| {
             let before =
                 [TIMED_OUT, "INVALID_REPLICATION_FACTOR", "INVALID_REPLICA_ASSIGNMENT", "TOPIC_ALREADY_EXISTS"];
@@ -130,11 +130,16 @@ const EXPLANATIONS: &[Explanation] = &[
         name: "the reason for a refusal",
         period: Period::FromGo,
         text: "A request that was refused before is still refused, but KRaft checks it in a different order. For example, a topic with \
-               too many replicas and an invalid config gets `INVALID_CONFIG` instead of `INVALID_REPLICATION_FACTOR`.",
+               too many replicas and an invalid config gets `INVALID_CONFIG` instead of `INVALID_REPLICATION_FACTOR`, \
+               and adding to a list in a config that does not exist gets `INVALID_CONFIG` instead of `UNKNOWN_SERVER_ERROR`.",
         covers: |it, when| {
             // A user without the right must not get as far as the other checks.
             let is_refused = is_invalid(&it.migrated) || it.migrated.ends_with("_AUTHORIZATION_FAILED");
+            let edits_a_list =
+                matches!(when.request, Some(Request::AlterConfig { operation: "APPEND" | "SUBTRACT", .. }));
+            let was_internal_error = ["UNKNOWN_SERVER_ERROR", "UNKNOWN"].contains(&it.reference.as_str());
             when.request.is_some() && is_invalid(&it.reference) && is_refused
+                || edits_a_list && was_internal_error && it.migrated == "INVALID_CONFIG"
         },
     },
     Explanation {
@@ -267,6 +272,22 @@ mod tests {
             let request = question.ends_with("answer").then_some(&creation);
             let explained = explain(&difference, &Circumstances { stage, has_fault, request });
             assert_eq!(explained.is_some(), is_explained, "{stage:?}: {difference}");
+        }
+    }
+
+    #[test]
+    fn an_internal_error_may_become_a_refusal_only_where_a_list_is_edited() {
+        for (operation, answers, is_explained) in [
+            ("APPEND", ["UNKNOWN_SERVER_ERROR", "INVALID_CONFIG"], true),
+            ("SUBTRACT", ["UNKNOWN", "INVALID_CONFIG"], true),
+            ("SET", ["UNKNOWN_SERVER_ERROR", "INVALID_CONFIG"], false),
+            ("APPEND", ["UNKNOWN_SERVER_ERROR", "OK"], false),
+        ] {
+            let (name, key) = ("t".to_owned(), "no.such.config");
+            let request = Request::AlterConfig { resource: "TOPIC", name, operation, key, value: Some("1") };
+            let difference = Difference::between("Java", "topic t: answer", answers).unwrap();
+            let circumstances = Circumstances { stage: Stage::Upgraded, has_fault: false, request: Some(&request) };
+            assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{operation}: {difference}");
         }
     }
 

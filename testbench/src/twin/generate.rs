@@ -26,7 +26,9 @@ const TOPIC_CONFIGS: [(&str, &str); 13] = [
 ];
 
 /// Configs of brokers, of which the last two can't be set.
-const BROKER_CONFIGS: [(&str, &str); 7] = [
+const BROKER_CONFIGS: [(&str, &str); 8] = [
+    // ZooKeeper has it encrypted.
+    ("listener.name.plaintext.ssl.key.password", PASSWORD),
     ("log.retention.ms", "172800000"),
     ("min.insync.replicas", "2"),
     ("unclean.leader.election.enable", "true"),
@@ -81,7 +83,9 @@ impl Generator<'_> {
             self.push_request(User::Anonymous, produce);
         }
         let last = if quick { Stage::Finalized } else { Stage::Upgraded };
-        let (mut stage, mut may_roll_back) = (Stage::ZooKeeper, !quick && self.random.percent(15));
+        let rolls_back = !quick && self.random.percent(20);
+        let mut rollback_at = rolls_back.then(|| Stage::DualWrite(self.random.pick([0, 0, 1, BROKERS])));
+        let mut stage = Stage::ZooKeeper;
         loop {
             // Most of it happens while our controllers govern.
             let is_ours = (Stage::TAKEN_OVER..=Stage::Finalized).contains(&stage);
@@ -99,8 +103,8 @@ impl Generator<'_> {
             }
             if stage == last {
                 return self.steps.push(Step::Heal);
-            } else if stage == Stage::TAKEN_OVER && std::mem::take(&mut may_roll_back) {
-                self.steps.push(Step::RollBack);
+            } else if rollback_at.take_if(|at| *at == stage).is_some() {
+                self.steps.push(Step::RollBack { without_controller: self.random.percent(40) });
                 stage = Stage::ZooKeeper;
                 continue;
             } else if stage == Stage::Prepared && !quick && self.random.percent(15) {
@@ -300,7 +304,8 @@ impl Generator<'_> {
         let (key, value) = self.random.pick(BROKER_CONFIGS);
         let operation = self.random.pick(["SET", "SET", "SET", "DELETE", "REPLACE"]);
         // A controller acts on the value of the broker that it runs in, and each cluster elects another one.
-        let is_default = key.starts_with("unclean") || self.random.percent(60);
+        let is_default =
+            key.starts_with("unclean") || self.random.percent(if key.ends_with("password") { 10 } else { 60 });
         let name = if is_default { String::new() } else { self.broker().to_string() };
         Request::AlterConfig {
             resource: "BROKER",
@@ -341,7 +346,9 @@ impl Generator<'_> {
     fn alter_quota(&mut self) -> Request {
         let (entity, name) = self.random.pick([
             ("user", Some("alice")),
+            ("user", Some("CN=ann, OU=ops")),
             ("user", None),
+            ("client-id", None),
             ("client-id", Some("a/b")),
             ("ip", Some("10.0.0.1")),
         ]);
@@ -425,7 +432,7 @@ mod on_files {
                 kinds.insert(step.kind());
                 stage = match step {
                     Step::Advance => stage.next(),
-                    Step::RollBack => Stage::ZooKeeper,
+                    Step::RollBack { .. } => Stage::ZooKeeper,
                     _ => stage,
                 };
             }

@@ -30,7 +30,7 @@ impl History {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     ZooKeeper,
-    /// The controllers run, and wait for `go`.
+    /// The controllers run, and wait for `go`, or for the brokers to get migration settings.
     Prepared,
     /// They govern, and the brokers with ids below this number run in KRaft mode.
     DualWrite(i32),
@@ -76,8 +76,10 @@ pub(super) enum Step {
     Advance,
     /// `go --trial`.
     Trial,
-    /// `rollback`, as long as no broker runs in KRaft mode.
-    RollBack,
+    /// The brokers in KRaft mode go back, and then `rollback` runs.
+    RollBack {
+        without_controller: bool,
+    },
 }
 
 /// What can be wrong with a broker.
@@ -88,7 +90,7 @@ pub(super) enum Fault {
     /// Killed, and back without its replicas.
     Emptied,
     Paused,
-    /// It runs, but its session expires. A broker in KRaft mode is paused instead.
+    /// It runs, but its session expires. A broker that sends heartbeats is paused instead.
     CutOffFromZooKeeper,
     /// The same, but only its requests are lost.
     CutOffOneWay,
@@ -115,7 +117,7 @@ pub(super) enum Incident {
 impl Step {
     /// Whether later steps would happen at another stage without it.
     pub(super) fn changes_stage(&self) -> bool {
-        matches!(self, Self::Advance | Self::RollBack)
+        matches!(self, Self::Advance | Self::RollBack { .. })
     }
 
     /// Its group and its name in the report.
@@ -126,7 +128,7 @@ impl Step {
             Self::OldTool(request) => ("old tools", variant(request)),
             Self::Begin(_, fault) => ("faults", variant(fault)),
             Self::Incident(incident) => ("faults", variant(incident)),
-            Self::Heal | Self::Advance | Self::Trial | Self::RollBack => ("operator", variant(self)),
+            Self::Heal | Self::Advance | Self::Trial | Self::RollBack { .. } => ("operator", variant(self)),
         }
     }
 }

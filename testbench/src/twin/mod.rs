@@ -92,8 +92,10 @@ pub(crate) async fn run(options: &TwinOptions, shell: &Shell) -> Result<TwinRepo
 pub(crate) fn describe_history(seed: u64, quick: bool) -> Result<Vec<String>, Failure> {
     let History { settings, steps, .. } = generate::generate_history(seed, &shapes()?, quick);
     let lines = settings.lines.iter().map(|(key, value)| format!("{key}={value}"));
-    let head =
-        format!("from {}; access control: {}; racks: {}", settings.source, settings.is_secured, settings.has_racks);
+    let head = format!(
+        "from {}; access control: {}; racks: {}; migration settings: {}",
+        settings.source, settings.is_secured, settings.has_racks, settings.uses_migration_settings
+    );
     Ok([head]
         .into_iter()
         .chain(lines)

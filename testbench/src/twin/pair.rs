@@ -12,6 +12,7 @@ use store_zk::client::ZkOp;
 use tokio::time::{Instant, sleep};
 
 use super::answers::{AnswerPair, Effect};
+use super::broker_view::quotas_in_effect;
 use super::clients::{Clients, Survey};
 use super::difference::Difference;
 use super::explained::{Circumstances, explain};
@@ -78,6 +79,8 @@ impl<'a> Pair<'a> {
             has_lost_replicas: false,
             next_own_message: FIRST_OWN_MESSAGE,
         };
+        let way = if settings.uses_migration_settings { "with migration settings" } else { "with one restart" };
+        pair.tally.add("histories", way, 1);
         for request in first_requests(settings.is_secured) {
             try_join(pair.reference.require(&request), pair.migrated.require(&request)).await?;
         }
@@ -86,7 +89,7 @@ impl<'a> Pair<'a> {
 
     pub(super) async fn take_step(&mut self, number: usize, step: &Step) -> Result<(), Stop> {
         self.note(format_args!("step {number} at {:?}: {step:?}", self.migrated.stage));
-        if matches!(step, Step::Begin(..) | Step::Incident(_) | Step::Trial | Step::RollBack) {
+        if matches!(step, Step::Begin(..) | Step::Incident(_) | Step::Trial | Step::RollBack { .. }) {
             self.heal().await?;
         }
         let (group, kind) = step.kind();
@@ -104,7 +107,10 @@ impl<'a> Pair<'a> {
             Step::Incident(incident) => self.cause(*incident).await?,
             Step::Advance => self.advance().await?,
             Step::Trial => self.migrated.try_takeover().await?,
-            Step::RollBack => self.migrated.roll_back().await?,
+            Step::RollBack { without_controller } => {
+                self.migrated.roll_back(*without_controller).await?;
+                self.elect_preferred_leaders().await?;
+            }
         }
         self.compare().await
     }
@@ -145,14 +151,21 @@ impl<'a> Pair<'a> {
             },
             Step::OldTool(request) => {
                 let exists = request.topic().is_some_and(|topic| self.assigned.contains(topic));
-                stage < Stage::Finalized && !has_fault && exists != matches!(request, Request::CreateTopic { .. })
+                // With migration settings no broker writes topics or configs, so nothing looks for them in ZooKeeper.
+                let is_unwatched = self.migrated.uses_migration_settings
+                    && stage >= Stage::TAKEN_OVER
+                    && matches!(request, Request::CreateTopic { .. } | Request::AlterConfig { .. });
+                !is_unwatched
+                    && stage < Stage::Finalized
+                    && !has_fault
+                    && exists != matches!(request, Request::CreateTopic { .. })
             }
             Step::Incident(Incident::ForcedElection) => stage <= Stage::FIRST_RESTART,
             Step::Incident(Incident::ExpiredSessions) => stage < Stage::DualWrite(BROKERS),
             Step::Incident(Incident::ControllersCutOff(_)) => matches!(stage, Stage::DualWrite(_)),
             Step::Heal => has_fault,
-            Step::Trial => stage == Stage::Prepared,
-            Step::RollBack => stage == Stage::TAKEN_OVER,
+            Step::Trial => stage == Stage::Prepared && !self.migrated.uses_migration_settings,
+            Step::RollBack { .. } => matches!(stage, Stage::DualWrite(_)),
             Step::Begin(..) | Step::Incident(_) | Step::Advance => true,
         }
     }
@@ -233,9 +246,14 @@ impl<'a> Pair<'a> {
     }
 
     async fn begin_fault(&mut self, broker: i32, fault: Fault) -> Result<(), Failure> {
-        let needs_zookeeper = matches!(fault, Fault::CutOffFromZooKeeper | Fault::CutOffOneWay);
-        let fault =
-            if needs_zookeeper && self.migrated.stage.runs_in_kraft_mode(broker) { Fault::Paused } else { fault };
+        let fault = match fault {
+            Fault::CutOffFromZooKeeper | Fault::CutOffOneWay if !self.migrated.lives_by_zookeeper(broker) => {
+                Fault::Paused
+            }
+            // Kafka ends a broker with migration settings when one of its disks fails.
+            Fault::FailedDisk if self.migrated.has_migration_settings(broker) => Fault::Killed,
+            other => other,
+        };
         self.has_lost_replicas |= matches!(fault, Fault::Emptied | Fault::FailedDisk);
         let assigned = self.assigned_partitions();
         let (reference, migrated) = (&mut self.reference, &mut self.migrated);
@@ -331,7 +349,10 @@ impl<'a> Pair<'a> {
             self.heal().await?;
             self.migrated.advance().await?;
         }
-        let Stage::DualWrite(moved @ 1..) = self.migrated.stage else { return Ok(()) };
+        let moved = match self.migrated.stage {
+            Stage::DualWrite(moved) if moved > 0 || self.migrated.uses_migration_settings => moved,
+            _ => return Ok(()),
+        };
         if self.reference.fault.is_none() {
             return self.elect_preferred_leaders().await;
         }
@@ -376,7 +397,7 @@ impl<'a> Pair<'a> {
             let user = if self.is_secured { User::Admin } else { User::Anonymous };
             let (java, librdkafka) =
                 try_join(self.survey(Client::Java, user), self.survey(Client::Librdkafka, User::Anonymous)).await?;
-            let differences = [java.1, librdkafka.1].concat();
+            let differences = [java.1, librdkafka.1, self.compare_quotas_in_effect(), self.verify().await?].concat();
             if self.sort_out(differences.clone(), None).1.is_empty() || Instant::now() > deadline {
                 self.tally.add("compared", "answers", java.0 + librdkafka.0);
                 let existing: BTreeSet<_> = self.partitions.iter().map(|it| &it.topic).collect();
@@ -385,6 +406,27 @@ impl<'a> Pair<'a> {
             }
             sleep(ASK_AGAIN_AFTER).await;
         }
+    }
+
+    /// A broker in ZooKeeper mode answers clients from ZooKeeper, so only its log shows whether a quota has reached it.
+    fn compare_quotas_in_effect(&self) -> Vec<Difference> {
+        let brokers = self.reference.present_brokers().into_iter();
+        let differences = brokers.filter(|id| !self.migrated.stage.runs_in_kraft_mode(*id)).flat_map(|id| {
+            let [reference, migrated] = [&self.reference, &self.migrated]
+                .map(|side| quotas_in_effect(&side.cluster.brokers[id.cast_unsigned() as usize].log()));
+            Difference::all_between(&format!("the log of broker {id}"), [&reference, &migrated])
+        });
+        differences.collect()
+    }
+
+    /// During dual-write ZooKeeper must have what the log has, or a rollback would lose it.
+    async fn verify(&self) -> Result<Vec<Difference>, Failure> {
+        if !matches!(self.migrated.stage, Stage::DualWrite(_)) {
+            return Ok(Vec::new());
+        }
+        let verify = self.migrated.cluster.operator.run(&["verify"]).await?;
+        let result = if verify.succeeded() { "complete".to_owned() } else { verify.to_string() };
+        Ok(Difference::between("`verify`", "ZooKeeper: content", ["complete", &result]).into_iter().collect())
     }
 
     /// Returns the number of the reference's answers, and the differences.

@@ -59,6 +59,8 @@ pub(super) struct BrokerSettings {
     /// Whether the cluster has access control, tokens, and a listener for clients with SCRAM.
     pub(super) is_secured: bool,
     pub(super) has_racks: bool,
+    /// Whether the brokers are restarted with migration settings, in place of `go`.
+    pub(super) uses_migration_settings: bool,
 }
 
 impl BrokerSettings {
@@ -70,7 +72,13 @@ impl BrokerSettings {
         let drawn =
             DRAWN.into_iter().filter(|(.., percent)| random.percent(*percent)).map(|(key, value, _)| (key, value));
         drawn.chain(FIXED).for_each(|(key, value)| lines.set(key, value));
-        Self { source, lines, is_secured: random.percent(60), has_racks: random.percent(30) }
+        Self {
+            source,
+            lines,
+            is_secured: random.percent(60),
+            has_racks: random.percent(30),
+            uses_migration_settings: random.percent(30),
+        }
     }
 
     pub(super) fn deletes_topics(&self) -> bool {

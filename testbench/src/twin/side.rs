@@ -8,7 +8,7 @@ use super::broker_view::read_settings;
 use super::clients::Clients;
 use super::faults::ActiveFault;
 use super::history::{BROKERS, Stage};
-use super::request::{Client, Request, User};
+use super::request::{Client, PASSWORD, Request, User};
 use super::settings::BrokerSettings;
 use crate::harness::{Broker, Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, eventually};
 use crate::interop::lab::port;
@@ -33,7 +33,8 @@ pub(super) struct Side<'a> {
     /// Always [`Stage::ZooKeeper`] for the reference.
     pub(super) stage: Stage,
     pub(super) fault: Option<ActiveFault>,
-    /// The controllers' flags for a cluster with a listener for clients.
+    pub(super) uses_migration_settings: bool,
+    /// The controllers' flags that depend on the brokers.
     pub(super) controller_flags: Vec<String>,
     pub(super) kafka_controller: Option<KafkaServer>,
     /// The brokers' addresses at that listener.
@@ -43,6 +44,7 @@ pub(super) struct Side<'a> {
 impl<'a> Side<'a> {
     pub(super) async fn start(run: &'a Run, settings: &BrokerSettings, clients: &'a Clients) -> Result<Self, Failure> {
         let setup = Setup::brokers(BROKERS).log_dirs(2).controller_setting("broker.session.timeout.ms", "6000");
+        let setup = setup.setting("password.encoder.secret", PASSWORD);
         let mut setup = settings.lines.iter().fold(setup, |setup, (key, value)| setup.broker_setting(key, value));
         if settings.is_secured {
             setup = SECURED.iter().fold(setup, |setup, (key, value)| setup.setting(key, value));
@@ -51,7 +53,7 @@ impl<'a> Side<'a> {
                 .controller_setting("listener.security.protocol.map", &format!("{PROTOCOLS},CONTROLLER:PLAINTEXT"));
         }
         let mut cluster = Cluster::prepare(run, setup).await?;
-        let (mut client_addresses, mut controller_flags) = (Vec::new(), Vec::new());
+        let mut client_addresses = Vec::new();
         for broker in &mut cluster.brokers {
             if settings.has_racks {
                 broker.settings.set("broker.rack", format!("rack-{}", broker.id));
@@ -62,14 +64,27 @@ impl<'a> Side<'a> {
                 client_addresses.push(address);
             }
         }
-        if settings.is_secured {
+        let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
+        let mut controller_flags = vec!["--broker-config".to_owned(), file];
+        let uses_migration_settings = settings.uses_migration_settings;
+        if uses_migration_settings {
+            cluster.controllers.expect_migration_settings();
+        } else if settings.is_secured {
             let listener = format!("CLIENT={FIRST_CONTROLLER}@localhost:{}", port()?);
-            let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
-            controller_flags = vec!["--client-listener".to_owned(), listener, "--broker-config".to_owned(), file];
+            controller_flags.extend(["--client-listener".to_owned(), listener]);
         }
         cluster.start_brokers().await?;
         let stage = Stage::ZooKeeper;
-        Ok(Self { cluster, clients, stage, fault: None, controller_flags, kafka_controller: None, client_addresses })
+        Ok(Self {
+            cluster,
+            clients,
+            stage,
+            fault: None,
+            uses_migration_settings,
+            controller_flags,
+            kafka_controller: None,
+            client_addresses,
+        })
     }
 
     pub(super) fn broker(&mut self, id: i32) -> &mut Broker {
@@ -88,6 +103,15 @@ impl<'a> Side<'a> {
     pub(super) async fn start_broker(&mut self, id: i32) -> Result<(), Failure> {
         self.launch_broker(id)?;
         self.broker(id).wait_until_started().await
+    }
+
+    pub(super) fn has_migration_settings(&self, id: i32) -> bool {
+        self.uses_migration_settings && self.stage >= Stage::TAKEN_OVER && !self.stage.runs_in_kraft_mode(id)
+    }
+
+    /// Whether a controller takes this broker for dead when its session with ZooKeeper ends, and not when its heartbeats do.
+    pub(super) fn lives_by_zookeeper(&self, id: i32) -> bool {
+        !(self.has_migration_settings(id) || self.stage.runs_in_kraft_mode(id))
     }
 
     /// The brokers that clients are to see.

@@ -2,9 +2,10 @@
 
 use controller::failure::Failure;
 
-use super::history::Stage;
+use super::history::{BROKERS, Stage};
 use super::side::Side;
 use crate::harness::until;
+use crate::interop::broker_mode::out_of_migration_mode;
 use crate::interop::lab::failed;
 
 impl Side<'_> {
@@ -13,6 +14,12 @@ impl Side<'_> {
         let faulty = self.fault.as_ref().map(|fault| fault.broker);
         match self.stage {
             Stage::ZooKeeper => self.prepare_controllers().await?,
+            Stage::Prepared if self.uses_migration_settings && faulty.is_some() => return Ok(false),
+            Stage::Prepared if self.uses_migration_settings => {
+                self.cluster.use_migration_settings();
+                self.restart_brokers().await?;
+                self.wait_for_dual_write().await?;
+            }
             Stage::Prepared if faulty.is_some() && !self.permits(&["go", "--dry-run"]).await? => return Ok(false),
             Stage::Prepared => drop(self.cluster.operator.require(&["go"]).await?),
             Stage::DualWrite(id) if self.stage.next() != Stage::Finalized => {
@@ -65,9 +72,30 @@ impl Side<'_> {
         let flags: Vec<_> = self.controller_flags.iter().map(String::as_str).chain(flags.iter().copied()).collect();
         self.cluster.start_controllers_with(&flags).await?;
         match self.stage {
-            Stage::DualWrite(_) => until("dual-write runs", async || self.cluster.dual_writes().await).await,
+            Stage::DualWrite(_) => self.wait_for_dual_write().await,
             _ => Ok(()),
         }
+    }
+
+    async fn wait_for_dual_write(&self) -> Result<(), Failure> {
+        until("dual-write runs", async || self.cluster.dual_writes().await).await
+    }
+
+    /// A rolling restart in ZooKeeper mode.
+    async fn restart_brokers(&mut self) -> Result<(), Failure> {
+        for id in 0..BROKERS {
+            self.restart_in_zookeeper_mode(id).await?;
+        }
+        Ok(())
+    }
+
+    async fn restart_in_zookeeper_mode(&mut self, id: i32) -> Result<(), Failure> {
+        self.broker(id).stop().await?;
+        if self.stage.runs_in_kraft_mode(id) {
+            self.broker(id).forget_metadata()?;
+        }
+        self.broker(id).start().await?;
+        self.cluster.wait_until_in_sync().await
     }
 
     /// A trial ends with the end of the controllers.
@@ -81,11 +109,42 @@ impl Side<'_> {
         until("the controllers have ended", async || !self.cluster.controllers.exit_codes().is_empty()).await
     }
 
-    pub(super) async fn roll_back(&mut self) -> Result<(), Failure> {
-        self.cluster.operator.require(&["rollback"]).await?;
+    /// Follows docs/cli/rollback.md.
+    pub(super) async fn roll_back(&mut self, without_controller: bool) -> Result<(), Failure> {
+        while let Stage::DualWrite(moved @ 1..) = self.stage {
+            self.restart_in_zookeeper_mode(moved - 1).await?;
+            self.stage = Stage::DualWrite(moved - 1);
+        }
+        if !(without_controller && self.roll_back_without_controller().await?) {
+            // It is refused until ZooKeeper has the ISRs that the last broker has joined.
+            let operator = &self.cluster.operator;
+            until("`rollback` is permitted", async || operator.run(&["rollback"]).await.is_ok_and(|it| it.succeeded()))
+                .await?;
+            self.wait_until_controllers_have_ended().await?;
+        }
         self.stage = Stage::ZooKeeper;
-        self.wait_until_controllers_have_ended().await?;
-        self.wait_until_a_broker_is_controller().await
+        self.wait_until_a_broker_is_controller().await?;
+        if self.uses_migration_settings {
+            self.cluster.wait_until_in_sync().await?;
+            self.cluster.brokers.iter_mut().for_each(|broker| out_of_migration_mode(&mut broker.settings));
+            self.restart_brokers().await?;
+            let sealed = &self.cluster.controllers.folder;
+            std::fs::remove_dir_all(sealed).map_err(Failure::unwritten(sealed))?;
+        }
+        Ok(())
+    }
+
+    /// Returns `false`, with a controller that runs again, if `rollback` can't tell that no restart has gone unseen.
+    async fn roll_back_without_controller(&mut self) -> Result<bool, Failure> {
+        self.kill_controller();
+        let file = self.cluster.controllers.file().display().to_string();
+        let rollback = self.cluster.operator.run(&["rollback", "--zookeeper-config", &file]).await?;
+        if rollback.was_refused() {
+            self.start_controller(&[]).await?;
+        } else if !rollback.succeeded() {
+            return Err(Failure::failed("`rollback` fails without a controller").why(rollback.to_string()));
+        }
+        Ok(rollback.succeeded())
     }
 }
 

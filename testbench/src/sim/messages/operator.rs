@@ -122,7 +122,7 @@ impl Operator {
         let named = refusal.split_once("the restart of these brokers: ").and_then(|(_, rest)| rest.split('.').next());
         let mut cluster = self.cluster.lock();
         for id in named.into_iter().flat_map(|list| list.split(", ")).filter_map(|id| id.parse().ok()) {
-            cluster.note(format_args!("the operator kills broker {id}"));
+            cluster.net.state().trace.count("kills that a refused rollback advises", format_args!("broker {id}"));
             cluster.judge.suspect(id);
             cluster.end_run(id, false, Duration::from_secs(60));
         }
