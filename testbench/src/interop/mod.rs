@@ -23,11 +23,8 @@ mod online;
 mod part;
 mod populate;
 mod reads_kafka;
-mod rollback;
-mod served;
 mod source;
 mod view;
-mod zk_brokers;
 
 pub use self::boot::{BootSpec, Booted};
 pub use self::capture::{Captured, capture};

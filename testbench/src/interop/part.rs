@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::{
     FaultsOptions, Findings, KafkaTestsOptions, Lab, OnlineOptions, configurations, differential, faults, kafka_reads,
-    kafka_tests, offline, online, reads_kafka, rollback, served, zk_brokers,
+    kafka_tests, offline, online, reads_kafka,
 };
 
 /// A part of the tests with Kafka, in the order of a full run.
@@ -30,12 +30,6 @@ pub enum Part {
     Online,
     /// We can read the logs, snapshots and quorum-state files of Kafka's controllers
     ReadsKafka,
-    /// After our rollback the brokers elect a controller and serve everything, and a second migration works
-    Rollback,
-    /// Our controller takes over running ZooKeeper-mode brokers, serves them, and elects their leaders
-    Served,
-    /// Changes that are written to ZooKeeper take effect in a running ZooKeeper-mode broker
-    ZkBrokers,
 }
 
 /// The options of the parts.
@@ -103,9 +97,6 @@ impl Part {
             Self::Offline => "offline",
             Self::Online => "online",
             Self::ReadsKafka => "reads-kafka",
-            Self::Rollback => "rollback",
-            Self::Served => "served",
-            Self::ZkBrokers => "zk-brokers",
         }
     }
 
@@ -121,9 +112,6 @@ impl Part {
             Self::Offline => offline::run(lab, options).await,
             Self::Online => online::run(lab, &options.online).await,
             Self::ReadsKafka => reads_kafka::run(lab, options).await,
-            Self::Rollback => rollback::run(lab, options).await,
-            Self::Served => served::run(lab, options).await,
-            Self::ZkBrokers => zk_brokers::run(lab, options).await,
         };
         PartReport::new(self, found, started.elapsed().as_secs_f64())
     }
@@ -195,9 +183,9 @@ mod tests {
     fn a_part_as_an_object_has_its_name_result_and_fields() {
         let mut findings = Findings::new();
         findings.field("topics", 7);
-        let object = PartReport::new(Part::ZkBrokers, Ok(findings), 1.23).object();
+        let object = PartReport::new(Part::ReadsKafka, Ok(findings), 1.23).object();
         let expected = serde_json::json!(
-            {"part": "zk-brokers", "result": "holds", "reasons": [], "seconds": 1.2, "topics": 7}
+            {"part": "reads-kafka", "result": "holds", "reasons": [], "seconds": 1.2, "topics": 7}
         );
         assert_eq!(object, expected);
     }

@@ -22,8 +22,8 @@ pub(crate) struct Args {
     #[command(subcommand)]
     part: Option<Command>,
 
-    /// Only small clusters and Kafka 3.9: samples of `configurations`, `differential`, `faults`, `kafka-reads`,
-    /// `kafka-tests` and `served`, as in CI
+    /// Only small clusters and Kafka 3.9: samples of `configurations`, `differential`, `faults`, `kafka-reads` and
+    /// `kafka-tests`, as in CI
     #[arg(long, global = true)]
     quick: bool,
 }
@@ -65,12 +65,6 @@ enum Command {
         #[arg(long, value_name = "DIR")]
         keep: Option<PathBuf>,
     },
-    /// Roll back, and check that the brokers elect a controller and serve everything, and that a second migration works
-    Rollback,
-    /// Take over running ZooKeeper-mode brokers, serve them, and elect their leaders
-    Served,
-    /// Check that our changes take effect in a running ZooKeeper-mode broker
-    ZkBrokers,
 }
 
 #[derive(clap::Args)]
@@ -205,10 +199,9 @@ struct CaptureArgs {
 /// With one restart, through migration mode, and as Kafka's documentation describes it.
 const COMPARED: [Whose; 3] = [Whose::Ours, Whose::Ours, Whose::Kafkas];
 
-const QUICK: [Part; 6] =
-    [Part::Configurations, Part::Differential, Part::Faults, Part::KafkaReads, Part::KafkaTests, Part::Served];
+const QUICK: [Part; 5] = [Part::Configurations, Part::Differential, Part::Faults, Part::KafkaReads, Part::KafkaTests];
 
-const ALL: [Part; 10] = [
+const ALL: [Part; 7] = [
     Part::Configurations,
     Part::Differential,
     Part::Faults,
@@ -216,9 +209,6 @@ const ALL: [Part; 10] = [
     Part::Offline,
     Part::Online,
     Part::ReadsKafka,
-    Part::Rollback,
-    Part::Served,
-    Part::ZkBrokers,
 ];
 
 impl OnlineArgs {
@@ -285,9 +275,6 @@ impl Args {
             Some(Command::Offline) => vec![Part::Offline],
             Some(Command::Online(_)) => vec![Part::Online],
             Some(Command::ReadsKafka { .. }) => vec![Part::ReadsKafka],
-            Some(Command::Rollback) => vec![Part::Rollback],
-            Some(Command::Served) => vec![Part::Served],
-            Some(Command::ZkBrokers) => vec![Part::ZkBrokers],
             // This part doesn't run Kafka's own tools.
             Some(Command::Capture(_)) => Vec::new(),
             None if self.quick => QUICK.to_vec(),

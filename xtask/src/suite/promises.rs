@@ -2,7 +2,7 @@
 //!
 //! A row is `| id | promise | proof |`. The proof is one of:
 //!
-//! - tests as named in this account, and runs of other verbs (`interop PART`, `chaos`, `sim`, `demo`), each in
+//! - tests as named in this account, and runs of other verbs (`interop PART`, `chaos`, `sim`, `demo`, `twin`), each in
 //!   backticks;
 //! - `pending, PART: REASON`, for what is still being built; it fails a whole run;
 //! - `no content: REASON`, if the source has no content.
@@ -25,7 +25,7 @@ const LISTS: [(&str, u32); 3] = [("S", 82), ("G", 27), ("L", 20)];
 const WITHOUT_CONTENT: [&str; 1] = ["S69"];
 
 /// Runs of other verbs that can be a proof, besides the parts of interop.
-const RUNS: [&str; 3] = ["chaos", "sim", "demo"];
+const RUNS: [&str; 4] = ["chaos", "sim", "demo", "twin"];
 
 /// How a promise is proved.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -200,8 +200,8 @@ mod tests {
         let rows = ids().filter_map(|id| {
             let proof = match id.as_str() {
                 "S69" => "no content: nothing was said".to_owned(),
-                "S2" => format!("`{PROOF}`, `interop zk-brokers`"),
-                "S3" => "`interop zk-brokers`".to_owned(),
+                "S2" => format!("`{PROOF}`, `interop faults`"),
+                "S3" => "`interop faults`".to_owned(),
                 _ => format!("`{PROOF}`"),
             };
             change(&id, format!("| {id} | It holds. | {proof} |"))
@@ -233,7 +233,7 @@ mod tests {
         });
         assert_eq!(
             skipped.collect::<Vec<_>>(),
-            [("S3", "shown by another stage of ci: interop zk-brokers"), ("S69", "no content, nothing was said")]
+            [("S3", "shown by another stage of ci: interop faults"), ("S69", "no content, nothing was said")]
         );
         let passed = tests.iter().filter(|test| test.account == Account::Passed).count();
         assert_eq!((tests.len(), passed), (129, 127));

@@ -6,8 +6,8 @@ use controller::failure::Failure;
 use futures::{StreamExt as _, stream};
 
 use super::phase::Phase;
+use super::tools::KafkaTools;
 use crate::interop::ZkModeCluster;
-use crate::interop::rollback::tools::KafkaTools;
 use crate::kafka::{Kafka, Program, Properties};
 
 /// Number of tools that run at the same time. Most of their time is the start of Java.

@@ -19,6 +19,7 @@ mod report;
 mod roll;
 mod settings;
 mod strangers;
+mod tools;
 mod tour;
 mod workload;
 
@@ -39,13 +40,12 @@ pub use self::tour::{MessagesSeen, Tour, tour};
 use controller::failure::Failure;
 use controller::fresh_bytes;
 
+use self::tools::{KafkaTools, session_ended};
 use self::workload::{Plan, Topic, Workload};
 use super::broker_mode::{in_kraft_mode, in_migration_mode};
 use super::controllers_login::ControllersLogin;
 use super::issuer::{Issuer, Kdc, Provider, WORKER as USER};
 use super::lab::{failed, raise_metadata_version};
-use super::rollback::tools::KafkaTools;
-use super::served::session_ended;
 use super::{ClusterSpec, Findings, Lab, ZkModeCluster};
 use crate::kafka::log_dir::{forget_metadata, set_aside};
 use crate::kafka::{KafkaServer, Properties, Release};

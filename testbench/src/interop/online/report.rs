@@ -9,8 +9,8 @@ use zk2kraft::cli::columns;
 use super::OnlineOptions;
 use super::franz_go::FranzGoResult;
 use super::settings::SettingsChanged;
+use super::tools::Online;
 use super::workload::{Outcome, Pause};
-use crate::interop::rollback::tools::Online;
 
 /// A phase, or a part of one.
 #[derive(Debug, Clone, Serialize)]

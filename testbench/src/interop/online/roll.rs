@@ -6,10 +6,10 @@ use controller::failure::Failure;
 use kafka_config::Properties;
 
 use super::controllers::IDS;
+use super::tools::KafkaTools;
+use super::tools::session_ended;
 use crate::interop::ZkModeCluster;
 use crate::interop::lab::failed;
-use crate::interop::rollback::tools::KafkaTools;
-use crate::interop::served::session_ended;
 
 /// What a ZooKeeper-mode broker logs when it receives metadata (`state.change.logger`), followed by the controller's
 /// id.

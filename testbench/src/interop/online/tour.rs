@@ -11,12 +11,12 @@ use zk2kraft::cli::{Shell, columns};
 
 use super::controllers::{Controllers, Listeners, Whose};
 use super::roll::{present, restart};
+use super::tools::KafkaTools;
 use super::workload::{Outcome, Plan, Workload};
 use super::{PASSWORD, USER};
 use crate::interop::boot::{first_user, owners};
 use crate::interop::controllers_login::ControllersLogin;
 use crate::interop::lab::raise_metadata_version;
-use crate::interop::rollback::tools::KafkaTools;
 use crate::interop::view::{ClusterAddress, View, login};
 use crate::interop::{ClusterSpec, Lab, PopulateOptions, ZkModeCluster, populate};
 use crate::kafka::{Kafka, Release};

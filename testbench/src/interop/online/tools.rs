@@ -8,21 +8,23 @@ use std::time::Duration;
 use controller::failure::Failure;
 use tokio::time::{Instant, sleep};
 
-use super::super::{ZkModeCluster, consume};
 use crate::interop::lab::failed;
+use crate::interop::{ZkModeCluster, consume};
 use crate::kafka::{Kafka, PartitionSeen, Program, partitions};
 
 /// How long it may take until all partitions are online, with all replicas in sync.
 const ONLINE_WITHIN: Duration = Duration::from_secs(90);
+/// ZooKeeper expires the session of a killed broker within this time.
+const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// The state of the partitions, as the brokers report it.
 #[derive(Debug, Default, PartialEq)]
-pub(in crate::interop) struct Online {
-    pub(in crate::interop) partitions: usize,
-    pub(in crate::interop) with_leader: usize,
+pub(super) struct Online {
+    pub(super) partitions: usize,
+    pub(super) with_leader: usize,
     /// Partitions without a leader, or under-replicated ones.
-    pub(in crate::interop) without_leader: Vec<String>,
+    pub(super) without_leader: Vec<String>,
 }
 
 impl Online {
@@ -38,7 +40,7 @@ impl Online {
 }
 
 /// Kafka's tools, with the addresses of a cluster.
-pub(in crate::interop) struct KafkaTools {
+pub(super) struct KafkaTools {
     kafka: Kafka,
     bootstrap: String,
     /// Number of messages sent, by topic.
@@ -46,7 +48,7 @@ pub(in crate::interop) struct KafkaTools {
 }
 
 impl KafkaTools {
-    pub(in crate::interop) fn new(cluster: &ZkModeCluster) -> Self {
+    pub(super) fn new(cluster: &ZkModeCluster) -> Self {
         Self { kafka: cluster.kafka().clone(), bootstrap: cluster.bootstrap(), sent: Mutex::default() }
     }
 
@@ -55,28 +57,18 @@ impl KafkaTools {
     }
 
     /// Runs a tool against the cluster, and returns its output.
-    pub(in crate::interop) async fn tool(
-        &self,
-        program: Program,
-        arguments: &[&str],
-        input: &str,
-    ) -> Result<String, String> {
+    pub(super) async fn tool(&self, program: Program, arguments: &[&str], input: &str) -> Result<String, String> {
         let all: Vec<&str> = ["--bootstrap-server", &self.bootstrap].iter().chain(arguments).copied().collect();
         self.kafka.run(program, &all, input).await
     }
 
-    /// Runs a step that later checks depend on.
-    pub(in crate::interop) async fn prepare(&self, program: Program, arguments: &[&str]) -> Result<(), Failure> {
-        self.tool(program, arguments, "").await.map(drop).map_err(failed("the cluster can't be prepared"))
-    }
-
     /// Waits until every partition is online, or the time is over, and returns the last state.
-    pub(in crate::interop) async fn online(&self) -> Result<Online, Failure> {
+    pub(super) async fn online(&self) -> Result<Online, Failure> {
         self.online_but(None).await
     }
 
     /// The same while one broker is down.
-    pub(in crate::interop) async fn online_without(&self, id: i32) -> Result<Online, Failure> {
+    pub(super) async fn online_without(&self, id: i32) -> Result<Online, Failure> {
         self.online_but(Some(id)).await
     }
 
@@ -109,13 +101,8 @@ impl KafkaTools {
         known.into_iter().max_by_key(least).ok_or(reason)
     }
 
-    pub(in crate::interop) async fn create(&self, topic: &str) -> Result<(), Failure> {
-        let create = ["--create", "--topic", topic, "--partitions", "2", "--replication-factor", "1"];
-        self.tool(Program::Topics, &create, "").await.map(drop).map_err(failed("the controller can't create a topic"))
-    }
-
     /// Sends messages, with acknowledgements from all in-sync replicas.
-    pub(in crate::interop) async fn produce(&self, topic: &str, values: &[&str]) -> Result<(), Failure> {
+    pub(super) async fn produce(&self, topic: &str, values: &[&str]) -> Result<(), Failure> {
         let lines: String = values.iter().map(|value| format!("{value}\n")).collect();
         let arguments = ["--topic", topic, "--request-required-acks", "-1"];
         let sent = self.tool(Program::ConsoleProducer, &arguments, &lines).await;
@@ -125,7 +112,7 @@ impl KafkaTools {
     }
 
     /// Sends a message with this mark, and consumes it.
-    pub(in crate::interop) async fn goes_through(&self, topic: &str, mark: &str) -> Result<(), Failure> {
+    pub(super) async fn goes_through(&self, topic: &str, mark: &str) -> Result<(), Failure> {
         let value = format!("{topic} {mark}");
         let group = value.replace(' ', "-");
         // The topic also has earlier messages; a new group gets all of them.
@@ -137,6 +124,19 @@ impl KafkaTools {
         }
         Err(Failure::failed(format!("of {count} messages none is {value:?}")))
     }
+}
+
+/// Waits for the end of a killed broker's ZooKeeper session, before which it can't be restarted.
+pub(super) async fn session_ended(cluster: &ZkModeCluster, id: i32) -> Result<(), Failure> {
+    let session = cluster.zookeeper_client()?.connector()?.connect().await?;
+    let deadline = Instant::now() + SESSION_ENDS_WITHIN;
+    while session.exists(&format!("/brokers/ids/{id}")).await?.is_some() {
+        if Instant::now() > deadline {
+            return Err(Failure::failed(format!("broker {id} was killed, and stays in /brokers/ids")));
+        }
+        sleep(PAUSE).await;
+    }
+    Ok(session.close().await?)
 }
 
 #[cfg(test)]
