@@ -228,13 +228,23 @@ impl<'a> Cluster<'a> {
 
     /// Restarts a broker in KRaft mode as the guide says: `next` with these flags, the restart, and `wait`.
     pub(crate) async fn move_to_kraft_mode(&mut self, id: usize, flags: &[&str]) -> Result<(), Failure> {
+        self.restart_in_kraft_mode(id, flags).await?;
+        self.wait_for_broker(id).await
+    }
+
+    /// As [`Self::move_to_kraft_mode`], without `wait`.
+    pub(crate) async fn restart_in_kraft_mode(&mut self, id: usize, flags: &[&str]) -> Result<(), Failure> {
         self.run.step(format_args!("broker {id} is restarted in KRaft mode"));
         let next = self.next_with_patience(id, flags).await?;
         if !next.succeeded() {
             return Err(Failure::failed(format!("`next` does not allow to restart broker {id}")).why(next.to_string()));
         }
         self.brokers[id].stop().await?;
-        self.brokers[id].start_in_kraft_mode().await?;
+        self.brokers[id].start_in_kraft_mode().await
+    }
+
+    /// Runs `wait` for a broker that was restarted in KRaft mode.
+    pub(crate) async fn wait_for_broker(&self, id: usize) -> Result<(), Failure> {
         let within = STEP_MAX.as_secs().to_string();
         self.operator.require(&["wait", "--broker", &id.to_string(), "--within", &within]).await.map(drop)
     }

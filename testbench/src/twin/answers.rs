@@ -13,6 +13,8 @@ const MIGRATED: usize = 1;
 const REPETITIONS_MAX: usize = 8;
 
 pub(super) const TIMED_OUT: &str = "REQUEST_TIMED_OUT";
+/// librdkafka has closed the connection with the request on it, because the server is no longer among the brokers.
+pub(super) const CONNECTION_DROPPED: &str = "_DESTROY_BROKER";
 
 /// In each array the reference's answer comes first.
 #[derive(Debug)]
@@ -33,8 +35,7 @@ pub(super) enum Effect {
 
 /// Whether an application that gets this answer is expected to try again.
 fn is_transient(answer: &str) -> bool {
-    [TIMED_OUT, "NOT_CONTROLLER", "_DESTROY_BROKER", "NOT_COORDINATOR"].contains(&answer)
-        || answer.starts_with("COORDINATOR_")
+    [TIMED_OUT, "NOT_CONTROLLER", "NOT_COORDINATOR"].contains(&answer) || answer.starts_with("COORDINATOR_")
 }
 
 impl AnswerPair {

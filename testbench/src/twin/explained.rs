@@ -1,17 +1,18 @@
 //! The differences that are known and announced. docs/what-changes.md is generated from this list.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use super::answers::TIMED_OUT;
+use super::answers::{CONNECTION_DROPPED, TIMED_OUT};
 use super::difference::{ABSENT, Difference};
-use super::history::{BROKERS, Stage};
+use super::history::{BROKERS, Fault, Stage};
 use super::request::Request;
 
 /// When a difference was found.
 pub(super) struct Circumstances<'a> {
     pub(super) stage: Stage,
-    pub(super) has_fault: bool,
-    /// The request whose answers differ; `None` for the questions after a step.
+    pub(super) fault: Option<Fault>,
+    /// The request whose answers differ, or after which the clusters do.
     pub(super) request: Option<&'a Request>,
 }
 
@@ -23,6 +24,8 @@ enum Period {
     UntilFinalize,
     FromGo,
     WithKafka4,
+    FromFinalize,
+    FromTheHandOver,
     AfterTheUpgrade,
 }
 
@@ -35,6 +38,8 @@ impl Period {
             Self::UntilFinalize => Stage::TAKEN_OVER..=Stage::DualWrite(BROKERS),
             Self::FromGo => Stage::TAKEN_OVER..=Stage::Upgraded,
             Self::WithKafka4 => Stage::FIRST_RESTART..=Stage::Upgraded,
+            Self::FromFinalize => Stage::Finalized..=Stage::Upgraded,
+            Self::FromTheHandOver => Stage::HandedOver..=Stage::Upgraded,
             Self::AfterTheUpgrade => Stage::Upgraded..=Stage::Upgraded,
         }
     }
@@ -46,6 +51,8 @@ impl Period {
             Self::UntilFinalize => "from `go` until `finalize`",
             Self::FromGo => "from `go` on, for good",
             Self::WithKafka4 => "on brokers of Kafka 4, for good",
+            Self::FromFinalize => "from `finalize` on, for good",
+            Self::FromTheHandOver => "with Kafka 4's own controllers, for good",
             Self::AfterTheUpgrade => "once `metadata.version` is Kafka 4's",
         }
     }
@@ -70,10 +77,11 @@ const EXPLANATIONS: &[Explanation] = &[
     Explanation {
         name: "requests that must be repeated",
         period: Period::DuringTheRestarts,
-        text: "The two kinds of brokers name different controllers, so a change of topics may fail with `NOT_CONTROLLER`, or in \
-               librdkafka with `_DESTROY_BROKER`. Repeat it. Kafka's Java client does that by itself, except for elections.",
+        text: "The two kinds of brokers name different controllers, so a change of topics may fail with `NOT_CONTROLLER`. Repeat it; \
+               Kafka's Java client does that by itself, except for elections. In librdkafka it may fail with `_DESTROY_BROKER`, \
+               and have been carried out all the same, as after a timeout.",
         covers: |it, _| {
-            it.about() == "first answer" && ["NOT_CONTROLLER", "_DESTROY_BROKER"].contains(&it.migrated.as_str())
+            it.about() == "first answer" && it.migrated == "NOT_CONTROLLER" || it.migrated == CONNECTION_DROPPED
         },
     },
     Explanation {
@@ -101,7 +109,7 @@ const EXPLANATIONS: &[Explanation] = &[
                 [TIMED_OUT, "INVALID_REPLICATION_FACTOR", "INVALID_REPLICA_ASSIGNMENT", "TOPIC_ALREADY_EXISTS"];
             let is_now = it.migrated.starts_with("OK")
                 || it.reference == TIMED_OUT && it.migrated == "INVALID_REPLICA_ASSIGNMENT";
-            when.has_fault
+            when.fault.is_some()
                 && when.request.is_some_and(Request::changes_partitions)
                 && before.contains(&it.reference.as_str())
                 && is_now
@@ -189,6 +197,36 @@ const EXPLANATIONS: &[Explanation] = &[
         },
     },
     Explanation {
+        name: "writes after a failed disk",
+        period: Period::FromFinalize,
+        text: "If a follower's disk fails and its broker goes on with other disks, writes with `acks=all` wait until \
+               `replica.lag.time.max.ms` (30 seconds) has passed, because the leader still expects that follower back. They used to \
+               go on at once. A producer that gives up sooner, and whose application sends the message again, writes it twice.",
+        covers: |it, when| {
+            fn without_repetitions(messages: &str) -> Vec<&str> {
+                let mut seen = BTreeSet::new();
+                messages.trim_matches(['[', ']']).split(", ").filter(|message| seen.insert(*message)).collect()
+            }
+            when.fault == Some(Fault::FailedDisk)
+                && matches!(when.request, Some(request @ Request::Produce { .. }) if request.subject() == it.subject())
+                && it.about().starts_with("messages of")
+                && without_repetitions(&it.migrated) == without_repetitions(&it.reference)
+        },
+    },
+    Explanation {
+        name: "reassignments while a broker is down",
+        period: Period::FromTheHandOver,
+        text: "A reassignment can end, and remove the old replicas, while a replica that stays is out of sync; it used to wait for \
+               that one. So don't move partitions while one of their brokers is down. Until it ends, the replicas that leave are \
+               listed by id.",
+        covers: |it, when| {
+            let about_replicas = ["ISR of", "leader of", "reassignment of", "replicas "];
+            when.fault.is_some()
+                && matches!(when.request, Some(request @ Request::Reassign { .. }) if request.subject() == it.subject())
+                && about_replicas.iter().any(|start| it.about().starts_with(start))
+        },
+    },
+    Explanation {
         name: "min.insync.replicas becomes dynamic",
         period: Period::AfterTheUpgrade,
         text: "Kafka stores the controllers' `min.insync.replicas`, which you have copied from the brokers, as a dynamic default of the cluster. From \
@@ -208,7 +246,10 @@ const EXPLANATIONS: &[Explanation] = &[
         text: "A partition without a leader shows an empty ISR, where it used to show its last replica. Kafka remembers that one as an \
                eligible leader replica (KIP-966).",
         covers: |it, when| {
-            when.has_fault && it.about().starts_with("ISR of") && it.migrated == "[]" && !it.reference.contains(',')
+            when.fault.is_some()
+                && it.about().starts_with("ISR of")
+                && it.migrated == "[]"
+                && !it.reference.contains(',')
         },
     },
 ];
@@ -270,7 +311,8 @@ mod tests {
         ] {
             let difference = Difference::between("Java", question, answers).unwrap();
             let request = question.ends_with("answer").then_some(&creation);
-            let explained = explain(&difference, &Circumstances { stage, has_fault, request });
+            let explained =
+                explain(&difference, &Circumstances { stage, fault: has_fault.then_some(Fault::Killed), request });
             assert_eq!(explained.is_some(), is_explained, "{stage:?}: {difference}");
         }
     }
@@ -286,8 +328,31 @@ mod tests {
             let (name, key) = ("t".to_owned(), "no.such.config");
             let request = Request::AlterConfig { resource: "TOPIC", name, operation, key, value: Some("1") };
             let difference = Difference::between("Java", "topic t: answer", answers).unwrap();
-            let circumstances = Circumstances { stage: Stage::Upgraded, has_fault: false, request: Some(&request) };
+            let circumstances = Circumstances { stage: Stage::Upgraded, fault: None, request: Some(&request) };
             assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{operation}: {difference}");
+        }
+    }
+
+    #[test]
+    fn messages_may_be_repeated_after_a_failed_disk_but_never_lost_or_reordered() {
+        let (topic, messages) = ("t".to_owned(), vec![1, 2]);
+        let request = Request::Produce { topic, partition: 0, messages, transactional_id: None, abort: false };
+        for (stage, fault, topic, migrated, is_explained) in [
+            (Stage::Finalized, Fault::FailedDisk, "t", "[1, 1, 2]", true),
+            (Stage::Finalized, Fault::FailedDisk, "t", "[1, 1]", false),
+            (Stage::Finalized, Fault::FailedDisk, "t", "[2, 1, 2]", false),
+            (Stage::Finalized, Fault::FailedDisk, "other", "[1, 1, 2]", false),
+            (Stage::Finalized, Fault::Killed, "t", "[1, 1, 2]", false),
+            (Stage::DualWrite(BROKERS), Fault::FailedDisk, "t", "[1, 1, 2]", false),
+        ] {
+            let question = format!("topic {topic}: messages of partition 0");
+            let difference = Difference::between("Java", &question, ["[1, 2]", migrated]).unwrap();
+            let circumstances = Circumstances { stage, fault: Some(fault), request: Some(&request) };
+            assert_eq!(
+                explain(&difference, &circumstances).is_some(),
+                is_explained,
+                "{stage:?}, {fault:?}: {difference}"
+            );
         }
     }
 
@@ -296,7 +361,7 @@ mod tests {
         let difference = Difference::between("Java", "topic t: answer", ["REASSIGNMENT_IN_PROGRESS", "OK"]).unwrap();
         let addition = Request::AddPartitions { topic: "t".to_owned(), total: 2, assignment: Vec::new() };
         for (request, is_explained) in [(addition, true), (Request::creation("t", Vec::new()), false)] {
-            let circumstances = Circumstances { stage: Stage::TAKEN_OVER, has_fault: false, request: Some(&request) };
+            let circumstances = Circumstances { stage: Stage::TAKEN_OVER, fault: None, request: Some(&request) };
             assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{request:?}");
         }
     }

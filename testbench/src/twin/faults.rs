@@ -23,7 +23,7 @@ const DISKS_REPORTED_WITHIN: Duration = Duration::from_millis(1_500);
 /// A fault that has not been healed yet.
 pub(super) struct ActiveFault {
     pub(super) broker: i32,
-    kind: Fault,
+    pub(super) kind: Fault,
     /// The replicas on a failed disk, as `TOPIC-PARTITION`.
     on_failed_disk: BTreeSet<String>,
 }
@@ -83,6 +83,7 @@ impl Side<'_> {
             }
             Fault::FailedDisk => on_failed_disk = self.fail_disk(broker, assigned).await?,
         }
+        self.has_lost_replicas |= matches!(kind, Fault::Emptied | Fault::FailedDisk);
         self.fault = Some(ActiveFault { broker, kind, on_failed_disk });
         Ok(())
     }
@@ -109,6 +110,12 @@ impl Side<'_> {
             }
         }
         self.start_broker(broker).await
+    }
+
+    /// Whether a broker has lost its session, and will come back as the same process.
+    pub(super) fn has_unreachable_broker(&self) -> bool {
+        let kinds = [Fault::Paused, Fault::CutOffFromZooKeeper, Fault::CutOffOneWay];
+        self.fault.as_ref().is_some_and(|fault| kinds.contains(&fault.kind))
     }
 
     async fn kill_broker(&mut self, id: i32) -> Result<(), Failure> {

@@ -354,12 +354,10 @@ impl Generator<'_> {
         ]);
         let key =
             self.random.pick(["producer_byte_rate", "controller_mutation_rate", "connection_creation_rate", "speed"]);
-        Request::AlterQuota {
-            entity,
-            name,
-            key,
-            value: self.random.pick([Some("5000000"), Some("5000000"), Some("-1"), None]),
-        }
+        // A negative quota may be set in only one of the clusters, so it must not apply to the history's own clients.
+        let unusual = if matches!(name, None | Some("alice")) { "4000000" } else { "-1" };
+        let value = self.random.pick([Some("5000000"), Some("5000000"), Some(unusual), None]);
+        Request::AlterQuota { entity, name, key, value }
     }
 
     fn produce(&mut self, topic: String) -> Request {

@@ -53,8 +53,6 @@ pub(super) struct Pair<'a> {
     partitions: Vec<PartitionSeen>,
     /// Subjects that an explained difference has changed in only one cluster. They are left alone from then on.
     diverged: BTreeSet<String>,
-    /// Whether a fault has destroyed replicas, which differ between the clusters unless they were assigned.
-    has_lost_replicas: bool,
     next_own_message: u64,
 }
 
@@ -76,7 +74,6 @@ impl<'a> Pair<'a> {
             assigned: BTreeSet::new(),
             partitions: Vec::new(),
             diverged: BTreeSet::new(),
-            has_lost_replicas: false,
             next_own_message: FIRST_OWN_MESSAGE,
         };
         let way = if settings.uses_migration_settings { "with migration settings" } else { "with one restart" };
@@ -100,7 +97,14 @@ impl<'a> Pair<'a> {
         }
         self.tally.add(group, kind, 1);
         match step {
-            Step::Request(client, user, request) => self.send(*client, *user, request).await?,
+            Step::Request(client, user, request) => {
+                self.send(*client, *user, request).await?;
+                match self.compare().await {
+                    Err(Stop::Differences(differences)) => self.judge(differences, Some(request))?,
+                    other => return other,
+                }
+                self.give_up(request);
+            }
             Step::OldTool(request) => self.write_as_old_tool(request).await?,
             Step::Begin(broker, fault) => self.begin_fault(*broker, *fault).await?,
             Step::Heal => return self.heal().await,
@@ -145,7 +149,7 @@ impl<'a> Pair<'a> {
             Step::Request(_, _, request) => match request.topic().filter(|topic| !self.assigned.contains(*topic)) {
                 Some(topic) if request.depends_on_placement() => !self.has_topic(topic),
                 Some(topic) if request.uses_messages() => {
-                    !(has_fault || self.has_lost_replicas && self.has_topic(topic))
+                    !(has_fault || self.reference.has_lost_replicas && self.has_topic(topic))
                 }
                 _ => true,
             },
@@ -183,18 +187,27 @@ impl<'a> Pair<'a> {
         let (has_fault, is_ours) = (self.reference.fault.is_some(), self.migrated.stage >= Stage::TAKEN_OVER);
         self.judge(answers.differences(&format!("{client:?}"), request, has_fault, is_ours), Some(request))?;
         match answers.effect(request) {
+            // Kafka's controller never tells a broker that comes back without a restart of a deletion that it has missed.
+            Effect::InBoth
+                if matches!(request, Request::DeleteTopic { .. }) && self.reference.has_unreachable_broker() =>
+            {
+                self.give_up(request);
+            }
             Effect::InBoth => self.note_success(request),
             Effect::InNeither => {}
-            Effect::Unequal => {
-                self.tally.add("compared", "subjects given up", 1);
-                self.diverged.insert(request.subject());
-                self.assigned.remove(request.topic().unwrap_or_default());
-            }
+            Effect::Unequal => self.give_up(request),
         }
         if let Some(id) = request.transactional_id().filter(|_| answers.had_transient_error()) {
             self.diverged.insert(format!("transaction {id}"));
         }
         Ok(())
+    }
+
+    /// Leaves the subject of a request alone from now on.
+    fn give_up(&mut self, request: &Request) {
+        self.tally.add("compared", "subjects given up", 1);
+        self.diverged.insert(request.subject());
+        self.assigned.remove(request.topic().unwrap_or_default());
     }
 
     fn note_success(&mut self, request: &Request) {
@@ -222,8 +235,8 @@ impl<'a> Pair<'a> {
         mut differences: Vec<Difference>,
         request: Option<&Request>,
     ) -> (BTreeSet<&'static str>, Vec<Difference>) {
-        let circumstances =
-            Circumstances { stage: self.migrated.stage, has_fault: self.reference.fault.is_some(), request };
+        let fault = self.reference.fault.as_ref().map(|it| it.kind);
+        let circumstances = Circumstances { stage: self.migrated.stage, fault, request };
         let mut names = BTreeSet::new();
         differences.retain(|it| !self.diverged.contains(it.subject()));
         differences.retain(|it| explain(it, &circumstances).map(|name| names.insert(name)).is_none());
@@ -254,7 +267,6 @@ impl<'a> Pair<'a> {
             Fault::FailedDisk if self.migrated.has_migration_settings(broker) => Fault::Killed,
             other => other,
         };
-        self.has_lost_replicas |= matches!(fault, Fault::Emptied | Fault::FailedDisk);
         let assigned = self.assigned_partitions();
         let (reference, migrated) = (&mut self.reference, &mut self.migrated);
         try_join(reference.begin_fault(broker, fault, &assigned), migrated.begin_fault(broker, fault, &assigned))
@@ -431,7 +443,7 @@ impl<'a> Pair<'a> {
 
     /// Returns the number of the reference's answers, and the differences.
     async fn survey(&self, client: Client, user: User) -> Result<(u64, Vec<Difference>), Failure> {
-        let are_all_readable = self.reference.fault.is_none() && !self.has_lost_replicas;
+        let are_all_readable = self.reference.fault.is_none() && !self.reference.has_lost_replicas;
         let topics = self.partitions.iter().map(|it| &it.topic).filter(|topic| !topic.starts_with("__"));
         let readable = topics.filter(|topic| are_all_readable || self.assigned.contains(*topic)).cloned().collect();
         let survey = Survey { assigned: self.assigned.clone(), readable, brokers: self.reference.present_brokers() };

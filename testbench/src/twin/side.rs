@@ -33,6 +33,8 @@ pub(super) struct Side<'a> {
     /// Always [`Stage::ZooKeeper`] for the reference.
     pub(super) stage: Stage,
     pub(super) fault: Option<ActiveFault>,
+    /// Whether a fault has destroyed replicas, which differ between the clusters unless they were assigned.
+    pub(super) has_lost_replicas: bool,
     pub(super) uses_migration_settings: bool,
     /// The controllers' flags that depend on the brokers.
     pub(super) controller_flags: Vec<String>,
@@ -80,6 +82,7 @@ impl<'a> Side<'a> {
             clients,
             stage,
             fault: None,
+            has_lost_replicas: false,
             uses_migration_settings,
             controller_flags,
             kafka_controller: None,

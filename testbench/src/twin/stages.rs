@@ -28,7 +28,8 @@ impl Side<'_> {
                     return Ok(false);
                 }
                 // Topics with a single replica can't be written during the restart.
-                self.cluster.move_to_kraft_mode(index, &flags[..usize::from(faulty.is_none())]).await?;
+                self.cluster.restart_in_kraft_mode(index, &flags[..usize::from(faulty.is_none())]).await?;
+                self.wait_for_broker(index).await?;
             }
             Stage::DualWrite(_) if faulty.is_some() && !self.permits(&["finalize", "--dry-run"]).await? => {
                 return Ok(false);
@@ -41,6 +42,17 @@ impl Side<'_> {
         }
         self.stage = self.stage.next();
         Ok(true)
+    }
+
+    /// Accepts a loss of messages that `wait` reports, but only if a fault of the history has destroyed replicas.
+    async fn wait_for_broker(&self, id: usize) -> Result<(), Failure> {
+        let waited = self.cluster.wait_for_broker(id).await;
+        let is_loss = |failure: &Failure| failure.reasons().iter().any(|it| it.contains("has lost messages"));
+        if !(self.has_lost_replicas && waited.as_ref().is_err_and(is_loss)) {
+            return waited;
+        }
+        self.cluster.operator.run(&["next", "--despite-loss"]).await?;
+        self.cluster.wait_for_broker(id).await
     }
 
     async fn permits(&self, dry_run: &[&str]) -> Result<bool, Failure> {
