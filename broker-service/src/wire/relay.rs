@@ -14,13 +14,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
-use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, MetadataRequest, ProduceRequest};
+use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, ProduceRequest};
 use kafka_protocol::protocol::Request as _;
 use metadata_core::id::NodeId;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::time::Instant;
 
 pub(super) use self::alone::answer_alone;
-use self::login::Login;
+use self::login::{Login, SessionEnd};
 use super::api::{Asker, Request, Response, advertised, asked_by, read_api_versions};
 use super::connection::{Caller, Exchange, Service, Stream};
 use super::frame::next_frame;
@@ -111,6 +112,13 @@ impl Neighbour {
         Ok(answer.into())
     }
 
+    /// Whether the broker still answers this client. It closes the connection at the first request after the end of a session.
+    async fn still_answers(&mut self) -> bool {
+        // Version 0, which has no body, with the correlation id 0 and an empty client id.
+        let frame = [&ApiVersionsRequest::KEY.to_be_bytes()[..], &[0; 8]].concat();
+        self.send(&frame.into()).await.is_ok() && self.answer().await.is_ok()
+    }
+
     /// Relays a response of any length. `edit` may replace its beginning, of which it gets `looked_at` bytes at most.
     async fn hand_answer(
         &mut self,
@@ -161,8 +169,16 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                 let why = "a client that sends this to a controller must authenticate as a user that it can identify";
                 return Err(format!("{} is not answered: {why}", request.name()));
             }
-            if login.has_expired() {
-                return Err("its session has expired, and it has not authenticated again".to_owned());
+            let has_session = match (login.session_end(), &mut beyond) {
+                (SessionEnd::Never, _) => true,
+                (SessionEnd::At(end), _) => Instant::now() < end,
+                (SessionEnd::Undisclosed, Some(broker)) if !neighbours.has_better(broker.id) => {
+                    broker.still_answers().await
+                }
+                (SessionEnd::Undisclosed, _) => return Ok(()),
+            };
+            if !has_session {
+                return Err("its session has ended, and it has not authenticated again".to_owned());
             }
             caller.client_id.clone_from(&heading.client_id);
             let answer = service.answer(&caller, request, heading.version).await;

@@ -20,6 +20,29 @@ pub(super) enum Identity {
     Token(String, Option<Principal>),
 }
 
+/// When a broker stops answering a client that does not authenticate again (KIP-368).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SessionEnd {
+    Never,
+    At(Instant),
+    /// The broker's response does not say, so only the broker knows.
+    Undisclosed,
+}
+
+impl SessionEnd {
+    /// `has_expiry` is true for a credential that is valid for a limited time.
+    fn of(answer: &SaslAuthenticateResponse, version: i16, has_expiry: bool) -> Self {
+        match u64::try_from(answer.session_lifetime_ms) {
+            // Version 0 has no field for it.
+            _ if version == 0 => Self::Undisclosed,
+            Ok(millis @ 1..) => Instant::now().checked_add(Duration::from_millis(millis)).map_or(Self::Never, Self::At),
+            // A broker accepts a token that has just expired, with a session of 0 ms. The same number also means "never".
+            _ if has_expiry => Self::Undisclosed,
+            _ => Self::Never,
+        }
+    }
+}
+
 /// The progress of a login.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) enum Login {
@@ -29,8 +52,8 @@ pub(super) enum Login {
     Agreed(String),
     /// The client is authenticated after this many more responses without an error.
     Trying(Identity, u8),
-    /// It is authenticated, until the end of the session if the broker has set one (KIP-368).
-    As(Identity, Option<Instant>),
+    /// It is authenticated.
+    As(Identity, SessionEnd),
     /// At most the broker knows the user. This is final: after a step that failed or could not be followed, the broker
     /// may be at another step than it seems here, and its next response could be mistaken for its consent.
     Unknown,
@@ -60,11 +83,10 @@ impl Login {
             }
             _ => return Ok(Self::Unknown),
         };
-        let lifetime = u64::try_from(answer.session_lifetime_ms).ok().filter(|millis| *millis > 0);
-        let until = lifetime.and_then(|millis| Instant::now().checked_add(Duration::from_millis(millis)));
+        let is_bearer = matches!(&self, Self::Agreed(mechanism) if mechanism == OAUTHBEARER);
         let trying = match self {
             // A broker refuses a token with a response that has no error code, but is not empty (RFC 7628, 3.2.2).
-            Self::Agreed(mechanism) if mechanism == OAUTHBEARER && answer.auth_bytes.is_empty() => {
+            Self::Agreed(_) if is_bearer && answer.auth_bytes.is_empty() => {
                 let owner = owner_of_token(neighbours.connect().await?.stream, message).await;
                 owner
                     .map_err(|why| format!("no broker says whose token it has: {why}"))?
@@ -75,7 +97,10 @@ impl Login {
             _ => None,
         };
         Ok(match trying {
-            Some((identity, 0 | 1)) => Self::As(identity, until),
+            Some((identity, 0 | 1)) => {
+                let has_expiry = is_bearer || matches!(identity, Identity::Token(..));
+                Self::As(identity, SessionEnd::of(&answer, version, has_expiry))
+            }
             Some((identity, answers)) => Self::Trying(identity, answers - 1),
             None => Self::Unknown,
         })
@@ -84,7 +109,7 @@ impl Login {
     /// Puts the client's identity into `caller`, and returns whether it is known.
     ///
     /// A token that a broker has just created may not be in the log yet, so its owner is looked up again with each request.
-    /// Once found, the owner stays, because a broker keeps a connection too when its token expires.
+    /// Once found, the owner stays, because a broker too keeps a session to its end when the token is removed.
     pub(super) fn identify(&mut self, caller: &mut Caller, neighbours: &dyn Neighbours) -> bool {
         (caller.principal, caller.token_authenticated) = match self {
             Self::As(Identity::User(name), _) => (Principal::user(&*name), false),
@@ -108,9 +133,9 @@ impl Login {
         }
     }
 
-    /// Whether the broker would no longer answer this client.
-    pub(super) fn has_expired(&self) -> bool {
-        matches!(self, Self::As(_, Some(until)) if *until <= Instant::now())
+    /// When the client's session ends. A client that has not logged in has none that could end.
+    pub(super) fn session_end(&self) -> SessionEnd {
+        if let Self::As(_, end) = self { *end } else { SessionEnd::Never }
     }
 }
 

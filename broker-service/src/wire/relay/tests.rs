@@ -61,7 +61,8 @@ impl Neighbours for One {
     }
 }
 
-/// A broker that answers each request with its API key, or with what `special` returns.
+/// A broker that answers each request with its API key, or with what `special` returns. If that is empty, it closes the
+/// connection.
 async fn broker(special: impl Fn(i16) -> Option<Vec<u8>> + Clone + Send + 'static) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -74,6 +75,9 @@ async fn broker(special: impl Fn(i16) -> Option<Vec<u8>> + Clone + Send + 'stati
                     stream.read_exact(&mut frame).await.unwrap();
                     let key = i16::from_be_bytes([frame[0], frame[1]]);
                     let body = special(key).unwrap_or_else(|| key.to_be_bytes().to_vec());
+                    if body.is_empty() {
+                        break;
+                    }
                     let answer = [&(body.len() as u32 + 4).to_be_bytes()[..], &frame[4..8], &body].concat();
                     stream.write_all(&answer).await.unwrap();
                 }
@@ -297,5 +301,51 @@ async fn a_response_without_an_error_is_not_always_consent() {
         client.ask(&AlterPartitionRequest::default(), 3).await;
         let expected = Vec::from_iter(is_known.then_some("AlterPartition by User:admin"));
         assert_eq!(*controller.0.lock().unwrap(), expected, "{case}");
+    }
+}
+
+#[tokio::test]
+async fn a_session_whose_end_the_broker_has_not_named_lasts_as_long_as_the_broker_answers() {
+    const PASSWORD: (&str, &[&str]) = ("PLAIN", &["\0admin\0secret"]);
+    const TOKEN: (&str, &[&str]) = ("SCRAM-SHA-256", &["n,,n=id,r=x,tokenauth=true", "c=biws"]);
+    const BEARER: (&str, &[&str]) =
+        ("OAUTHBEARER", &["n,,\x01auth=Bearer eyJhbGciOiJub25lIn0.eyJzdWIiOiJhZG1pbiJ9.\x01\x01"]);
+    // The login, its version, the lifetime in the response, and whether the client is served after the broker has stopped answering.
+    for ((mechanism, messages), version, lifetime, outlasts_broker) in [
+        (PASSWORD, 0, 0, false),
+        (PASSWORD, 2, 0, true),
+        (TOKEN, 0, 0, false),
+        (TOKEN, 2, 0, false),
+        (TOKEN, 2, 3_600_000, true),
+        (BEARER, 2, 0, false),
+        (BEARER, 2, 3_600_000, true),
+    ] {
+        let has_ended = Arc::new(Mutex::new(false));
+        let refuses = Arc::clone(&has_ended);
+        let judge = move |key| {
+            let mut body = BytesMut::new();
+            match key {
+                SaslHandshakeRequest::KEY => SaslHandshakeResponse::default().encode(&mut body, 1).unwrap(),
+                SaslAuthenticateRequest::KEY => {
+                    let answer = SaslAuthenticateResponse::default().with_session_lifetime_ms(lifetime);
+                    // The header of version 2 ends with its tags.
+                    body.extend((version == 2).then_some(0));
+                    answer.encode(&mut body, version).unwrap();
+                }
+                _ if *refuses.lock().unwrap() => {}
+                _ => return None,
+            }
+            Some(body.to_vec())
+        };
+        let case = format!("{mechanism}, version {version}, {lifetime} ms");
+        let (mut client, controller, _relaying) = Client::of(One(broker(judge).await), true);
+        client.ask(&SaslHandshakeRequest::default().with_mechanism(text(mechanism)), 1).await.unwrap();
+        for message in messages {
+            client.ask(&SaslAuthenticateRequest::default().with_auth_bytes((*message).into()), version).await.unwrap();
+        }
+        client.ask(&CreateTopicsRequest::default(), 5).await.unwrap();
+        assert_eq!(controller.0.lock().unwrap().len(), 1, "{case}");
+        *has_ended.lock().unwrap() = true;
+        assert_eq!(client.ask(&CreateTopicsRequest::default(), 5).await.is_some(), outlasts_broker, "{case}");
     }
 }
