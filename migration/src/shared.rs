@@ -131,13 +131,20 @@ fn misplaced_topics(written: &[VersionedRecord], image: &MetadataImage) -> BTree
 /// topic, because replacing single replicas would leave leaders uneven, and replicas in the same rack. No broker has a
 /// replica yet, so all live ones are in sync.
 fn placed(made: &PartitionRecord, image: &MetadataImage, placer: Option<&Placer>) -> PartitionRecord {
-    let live = |id: &NodeId| image.cluster().broker(*id).is_some_and(|broker| !broker.fenced);
+    let live = |id: &NodeId| image.cluster().broker(*id).is_some_and(|it| !it.fenced && !it.in_controlled_shutdown);
     let count = made.replicas.len();
-    // The topic can't be refused any more, and never gets more replicas by itself, so it takes whichever brokers there are.
-    let any_brokers = |_| image.cluster().brokers().map(|(id, _)| id).take(count).collect();
     let replicas = placer.map_or_else(
         || made.replicas.clone(),
-        |placer| placer.place(made.partition_id, start(made.topic_id), count).unwrap_or_else(any_brokers),
+        |placer| {
+            let start = start(made.topic_id);
+            placer.place(made.partition_id, start, count).unwrap_or_else(|_| {
+                // The topic can't be refused any more, and never gets more replicas by itself, so it takes whichever
+                // brokers there are.
+                let brokers: Vec<NodeId> = image.cluster().brokers().map(|(id, _)| id).collect();
+                let first = start + usize::try_from(made.partition_id.0).unwrap_or_default();
+                (first..).take(count.min(brokers.len())).map(|index| brokers[index % brokers.len()]).collect()
+            })
+        },
     );
     let in_sync: Vec<NodeId> = replicas.iter().copied().filter(live).collect();
     PartitionRecord {
@@ -274,6 +281,26 @@ mod tests {
     }
 
     #[test]
+    fn a_topic_that_needs_a_broker_which_shuts_down_is_led_by_the_others_in_turn() {
+        let mut delta = MetadataDelta::new(&MetadataImage::empty());
+        for id in 0..3 {
+            let (broker_id, in_controlled_shutdown) = (NodeId(id), id == 0);
+            let broker =
+                RegisterBrokerRecord { broker_id, fenced: false, in_controlled_shutdown, ..Default::default() };
+            delta.replay(&broker.into()).expect("a broker");
+        }
+        let image = delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(9) }, TimestampMs(0));
+        let made = |number| partition(2, number, &[0, 1, 3000], 0, &[0, 1, 3000]);
+        let expected = [
+            topic(2, "new"),
+            partition(2, 0, &[2, 0, 1], 2, &[2, 1]),
+            partition(2, 1, &[0, 1, 2], 1, &[1, 2]),
+            partition(2, 2, &[1, 2, 0], 1, &[1, 2]),
+        ];
+        assert_eq!(fitting(&[topic(2, "new"), made(0), made(1), made(2)], &image), expected);
+    }
+
+    #[test]
     fn a_new_partition_is_where_brokers_are_and_led_by_one_that_lives() {
         let cases = [
             (partition(2, 0, &[1, 0], 1, &[1, 0]), partition(2, 0, &[1, 0], 1, &[1, 0])),
@@ -282,7 +309,7 @@ mod tests {
             // The controller, 3000, was taken for a broker.
             (partition(2, 0, &[3000, 2], 3000, &[3000, 2]), partition(2, 0, &[0, 1], 0, &[0, 1])),
             (partition(2, 1, &[3000, 2], 3000, &[3000, 2]), partition(2, 1, &[1, 0], 1, &[1, 0])),
-            (partition(2, 0, &[0, 1, 2, 3000], 0, &[0, 1, 2, 3000]), partition(2, 0, &[0, 1, 2], 0, &[0, 1])),
+            (partition(2, 0, &[0, 1, 2, 3000], 0, &[0, 1, 2, 3000]), partition(2, 0, &[2, 0, 1], 0, &[0, 1])),
             // 2 is being restarted.
             (partition(2, 0, &[1, 3000, 0], 1, &[1, 3000, 0]), partition(2, 0, &[0, 1, 2], 0, &[0, 1])),
         ];
