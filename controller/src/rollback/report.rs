@@ -83,6 +83,7 @@ pub struct RollbackReport {
     #[serde(default)]
     pub unseen_restarts: Vec<i32>,
     /// Empty topics that were created to prove a broker, and that the rollback has left in ZooKeeper.
+    #[serde(default)]
     pub leftover_topics: Vec<String>,
     /// The broker that is the controller now.
     pub elected: Option<i32>,
