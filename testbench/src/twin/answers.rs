@@ -35,7 +35,8 @@ pub(super) enum Effect {
 
 /// Whether an application that gets this answer is expected to try again.
 fn is_transient(answer: &str) -> bool {
-    [TIMED_OUT, "NOT_CONTROLLER", "NOT_COORDINATOR"].contains(&answer) || answer.starts_with("COORDINATOR_")
+    [TIMED_OUT, "NOT_CONTROLLER", "NOT_COORDINATOR", "CONCURRENT_TRANSACTIONS"].contains(&answer)
+        || answer.starts_with("COORDINATOR_")
 }
 
 impl AnswerPair {
@@ -45,7 +46,10 @@ impl AnswerPair {
 
     /// The cluster that is to get the request again. A controller goes on with a request that has timed out.
     pub(super) fn side_to_repeat(&self, request: &Request) -> Option<usize> {
-        let is_unlucky = |side: &usize| is_transient(&self.last[*side]) && !is_transient(&self.last[1 - side]);
+        let is_unlucky = |side: &usize| match [self.last[*side].as_str(), &self.last[1 - side]] {
+            ["NOT_CONTROLLER", other] => other != "NOT_CONTROLLER",
+            [own, other] => is_transient(own) && !is_transient(other),
+        };
         let may_repeat = |side: &usize| !(request.changes_partitions() && self.last[*side] == TIMED_OUT);
         [REFERENCE, MIGRATED]
             .into_iter()
@@ -121,6 +125,7 @@ mod tests {
             (&creation, [TIMED_OUT, TIMED_OUT], "", true, &[], Effect::Unequal),
             (&creation, [TIMED_OUT, "OK"], "", true, &["answer"], Effect::Unequal),
             (&creation, ["OK", "NOT_CONTROLLER"], "OK", false, &["first answer"], Effect::InBoth),
+            (&creation, [TIMED_OUT, "NOT_CONTROLLER"], TIMED_OUT, true, &[], Effect::Unequal),
         ] {
             let mut answers = AnswerPair::new(first.map(str::to_owned));
             while let Some(side) = answers.side_to_repeat(request) {

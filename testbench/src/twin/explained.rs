@@ -7,6 +7,7 @@ use super::answers::{CONNECTION_DROPPED, TIMED_OUT};
 use super::difference::{ABSENT, Difference};
 use super::history::{BROKERS, Fault, Stage};
 use super::request::Request;
+use crate::kafka::PartitionSeen;
 
 /// When a difference was found.
 pub(super) struct Circumstances<'a> {
@@ -14,6 +15,8 @@ pub(super) struct Circumstances<'a> {
     pub(super) fault: Option<Fault>,
     /// The request whose answers differ, or after which the clusters do.
     pub(super) request: Option<&'a Request>,
+    /// The reference's partitions.
+    pub(super) partitions: &'a [PartitionSeen],
 }
 
 /// The stages in which a difference exists.
@@ -227,12 +230,36 @@ const EXPLANATIONS: &[Explanation] = &[
         },
     },
     Explanation {
+        name: "partitions for an uneven topic",
+        period: Period::FromTheHandOver,
+        text: "If the partitions of a topic have different numbers of replicas, new partitions must have as many as one that Kafka \
+               picks; that used to be partition 0. Give all partitions the same number before you add some.",
+        covers: |it, when| {
+            let Some(request @ Request::AddPartitions { topic, .. }) = when.request else { return false };
+            let sizes = when.partitions.iter().filter(|it| it.topic == *topic).map(|it| it.replicas.len());
+            let is_about_replicas = it.about().starts_with("replicas ")
+                || [&it.reference, &it.migrated].iter().any(|answer| *answer == "INVALID_REPLICA_ASSIGNMENT");
+            request.subject() == it.subject() && is_about_replicas && sizes.collect::<BTreeSet<_>>().len() > 1
+        },
+    },
+    Explanation {
         name: "min.insync.replicas becomes dynamic",
         period: Period::AfterTheUpgrade,
         text: "Kafka stores the controllers' `min.insync.replicas`, which you have copied from the brokers, as a dynamic default of the cluster. From \
                then on a change in the brokers' files has no effect: use `kafka-configs.sh --entity-default`. Values for single \
-               brokers are dropped; `preflight` refuses those that differ until you have chosen one.",
-        covers: |it, _| {
+               brokers are dropped; `preflight` refuses those that differ until you have chosen one. A request that sets one, or that \
+               would remove the default, gets `INVALID_CONFIG`: the old `AlterConfigs` removes every default that it does not name.",
+        covers: |it, when| {
+            if let Some(Request::AlterConfig { resource: "BROKER", name, operation, key, .. }) = when.request {
+                let is_forbidden = match (name.is_empty(), *key == "min.insync.replicas") {
+                    (true, true) => *operation == "DELETE",
+                    (true, false) => *operation == "REPLACE",
+                    (false, is_named) => is_named && *operation != "DELETE",
+                };
+                if is_forbidden && it.about() == "answer" && it.migrated == "INVALID_CONFIG" {
+                    return true;
+                }
+            }
             let value = it.migrated.strip_suffix("DYNAMIC_DEFAULT_BROKER_CONFIG");
             // The topics show whether the value is the same.
             let was_no_default = it.reference == ABSENT || it.reference.ends_with(" from DYNAMIC_BROKER_CONFIG");
@@ -311,8 +338,10 @@ mod tests {
         ] {
             let difference = Difference::between("Java", question, answers).unwrap();
             let request = question.ends_with("answer").then_some(&creation);
-            let explained =
-                explain(&difference, &Circumstances { stage, fault: has_fault.then_some(Fault::Killed), request });
+            let explained = explain(
+                &difference,
+                &Circumstances { stage, fault: has_fault.then_some(Fault::Killed), request, partitions: &[] },
+            );
             assert_eq!(explained.is_some(), is_explained, "{stage:?}: {difference}");
         }
     }
@@ -328,7 +357,8 @@ mod tests {
             let (name, key) = ("t".to_owned(), "no.such.config");
             let request = Request::AlterConfig { resource: "TOPIC", name, operation, key, value: Some("1") };
             let difference = Difference::between("Java", "topic t: answer", answers).unwrap();
-            let circumstances = Circumstances { stage: Stage::Upgraded, fault: None, request: Some(&request) };
+            let circumstances =
+                Circumstances { stage: Stage::Upgraded, fault: None, request: Some(&request), partitions: &[] };
             assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{operation}: {difference}");
         }
     }
@@ -347,7 +377,7 @@ mod tests {
         ] {
             let question = format!("topic {topic}: messages of partition 0");
             let difference = Difference::between("Java", &question, ["[1, 2]", migrated]).unwrap();
-            let circumstances = Circumstances { stage, fault: Some(fault), request: Some(&request) };
+            let circumstances = Circumstances { stage, fault: Some(fault), request: Some(&request), partitions: &[] };
             assert_eq!(
                 explain(&difference, &circumstances).is_some(),
                 is_explained,
@@ -357,11 +387,33 @@ mod tests {
     }
 
     #[test]
+    fn new_partitions_may_be_refused_only_if_the_topic_is_uneven() {
+        let request = Request::AddPartitions { topic: "t".to_owned(), total: 3, assignment: vec![vec![0, 1]] };
+        let difference = Difference::between("Java", "topic t: answer", ["OK", "INVALID_REPLICA_ASSIGNMENT"]).unwrap();
+        for (stage, second, is_explained) in [
+            (Stage::HandedOver, vec![0], true),
+            (Stage::HandedOver, vec![1, 0], false),
+            (Stage::Finalized, vec![0], false),
+        ] {
+            let partitions = &[(0, vec![0, 1]), (1, second)].map(|(partition, replicas)| PartitionSeen {
+                topic: "t".to_owned(),
+                partition,
+                leader: None,
+                replicas,
+                isr: Vec::new(),
+            });
+            let circumstances = Circumstances { stage, fault: None, request: Some(&request), partitions };
+            assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{stage:?}: {partitions:?}");
+        }
+    }
+
+    #[test]
     fn only_partitions_may_be_added_during_a_reassignment() {
         let difference = Difference::between("Java", "topic t: answer", ["REASSIGNMENT_IN_PROGRESS", "OK"]).unwrap();
         let addition = Request::AddPartitions { topic: "t".to_owned(), total: 2, assignment: Vec::new() };
         for (request, is_explained) in [(addition, true), (Request::creation("t", Vec::new()), false)] {
-            let circumstances = Circumstances { stage: Stage::TAKEN_OVER, fault: None, request: Some(&request) };
+            let circumstances =
+                Circumstances { stage: Stage::TAKEN_OVER, fault: None, request: Some(&request), partitions: &[] };
             assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{request:?}");
         }
     }

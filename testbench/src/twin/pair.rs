@@ -236,7 +236,7 @@ impl<'a> Pair<'a> {
         request: Option<&Request>,
     ) -> (BTreeSet<&'static str>, Vec<Difference>) {
         let fault = self.reference.fault.as_ref().map(|it| it.kind);
-        let circumstances = Circumstances { stage: self.migrated.stage, fault, request };
+        let circumstances = Circumstances { stage: self.migrated.stage, fault, request, partitions: &self.partitions };
         let mut names = BTreeSet::new();
         differences.retain(|it| !self.diverged.contains(it.subject()));
         differences.retain(|it| explain(it, &circumstances).map(|name| names.insert(name)).is_none());

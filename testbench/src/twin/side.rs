@@ -139,7 +139,9 @@ impl<'a> Side<'a> {
         let mut answer = Ok(String::new());
         let has_succeeded = eventually(REACTION_MAX, async || {
             answer = self.send(Client::Java, User::Anonymous, request).await;
-            answer.as_ref().is_ok_and(|it| it.starts_with("OK") || it == "ELECTION_NOT_NEEDED")
+            // An attempt that has timed out may have been carried out.
+            let is_done = ["ELECTION_NOT_NEEDED", "TOPIC_ALREADY_EXISTS"];
+            answer.as_ref().is_ok_and(|it| it.starts_with("OK") || is_done.contains(&it.as_str()))
         });
         match has_succeeded.await {
             true => Ok(()),

@@ -137,6 +137,12 @@ impl Side<'_> {
         self.stage = Stage::ZooKeeper;
         self.wait_until_a_broker_is_controller().await?;
         if self.uses_migration_settings {
+            let has_new_controller = |log: String| {
+                let (_, sender) = log.rsplit_once("UpdateMetadata request sent by controller ").unwrap_or_default();
+                (0..BROKERS).any(|id| sender.starts_with(&format!("{id} ")))
+            };
+            let all_have = async || self.cluster.brokers.iter().all(|broker| has_new_controller(broker.log()));
+            until("every broker has metadata from its new controller", all_have).await?;
             self.cluster.wait_until_in_sync().await?;
             self.cluster.brokers.iter_mut().for_each(|broker| out_of_migration_mode(&mut broker.settings));
             self.restart_brokers().await?;
