@@ -38,6 +38,8 @@ pub struct Placer {
     ring: Vec<Seat>,
     /// The fenced brokers.
     fenced: Vec<Seat>,
+    /// Every registered broker, even one that shuts down.
+    all: Vec<NodeId>,
     racks: usize,
 }
 
@@ -56,7 +58,7 @@ impl Placer {
             }
         }
         let racks = ring.iter().map(|seat| &seat.rack).collect::<BTreeSet<_>>().len();
-        Self { ring: by_turns(ring), fenced, racks }
+        Self { ring: by_turns(ring), fenced, all: image.cluster().brokers().map(|(id, _)| id).collect(), racks }
     }
 
     /// The replicas of one partition, all different, its preferred leader first. `start` differs by topic, so that the
@@ -93,6 +95,15 @@ impl Placer {
             chosen.push(seat);
         }
         Ok(chosen.into_iter().map(|seat| seat.id).collect())
+    }
+
+    /// [`Self::place`] for a topic that can't be refused any more. It never gets more replicas by itself, so if that fails
+    /// it takes whichever brokers there are, in turn; fewer than `replicas` only if no more are registered.
+    pub fn place_anyhow(&self, partition: PartitionId, start: usize, replicas: usize) -> Vec<NodeId> {
+        self.place(partition, start, replicas).unwrap_or_else(|_| {
+            let first = start.wrapping_add(usize::try_from(partition.0).unwrap_or_default()) % self.all.len().max(1);
+            self.all.iter().cycle().skip(first).take(replicas.min(self.all.len())).copied().collect()
+        })
     }
 }
 

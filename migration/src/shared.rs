@@ -132,19 +132,9 @@ fn misplaced_topics(written: &[VersionedRecord], image: &MetadataImage) -> BTree
 /// replica yet, so all live ones are in sync.
 fn placed(made: &PartitionRecord, image: &MetadataImage, placer: Option<&Placer>) -> PartitionRecord {
     let live = |id: &NodeId| image.cluster().broker(*id).is_some_and(|it| !it.fenced && !it.in_controlled_shutdown);
-    let count = made.replicas.len();
     let replicas = placer.map_or_else(
         || made.replicas.clone(),
-        |placer| {
-            let start = start(made.topic_id);
-            placer.place(made.partition_id, start, count).unwrap_or_else(|_| {
-                // The topic can't be refused any more, and never gets more replicas by itself, so it takes whichever
-                // brokers there are.
-                let brokers: Vec<NodeId> = image.cluster().brokers().map(|(id, _)| id).collect();
-                let first = start + usize::try_from(made.partition_id.0).unwrap_or_default();
-                (first..).take(count.min(brokers.len())).map(|index| brokers[index % brokers.len()]).collect()
-            })
-        },
+        |placer| placer.place_anyhow(made.partition_id, start(made.topic_id), made.replicas.len()),
     );
     let in_sync: Vec<NodeId> = replicas.iter().copied().filter(live).collect();
     PartitionRecord {

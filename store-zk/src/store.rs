@@ -206,7 +206,8 @@ impl ZkStore {
         self.imported.lock().ok().and_then(|imported| imported.clone())
     }
 
-    pub(crate) fn options(&self) -> &ZkStoreOptions {
+    /// The options that the store was created with.
+    pub fn options(&self) -> &ZkStoreOptions {
         &self.options
     }
 

@@ -1,6 +1,7 @@
 //! The rollback of a data directory: by the controller that holds it, or by a process that opens it only for that.
 
 pub(crate) mod another_try;
+mod late_topics;
 pub(crate) mod report;
 pub(crate) mod seal;
 pub(crate) mod unfinished;
@@ -36,6 +37,7 @@ use crate::interceptor::Interceptor;
 use crate::options::ControllerOptions;
 use crate::process::{Controller, not_opened, zk_store};
 use crate::quorum::leads;
+use crate::rollback::late_topics::repair_late_topics;
 use crate::rollback::report::{RollbackReport, Where};
 use crate::rollback::seal::{Seal, SealKeeper};
 use crate::takeover::proof::proof_topic_names;
@@ -117,7 +119,12 @@ impl Work {
     async fn run(self) -> Result<RollbackReport, Failure> {
         let state = self.ports.log.image().zk_migration_state();
         // Only the report needs these, so an unreadable topic must not prevent a rollback.
-        let brokers = self.store.assigned_replicas().await.unwrap_or_default();
+        let mut brokers = self.store.assigned_replicas().await.unwrap_or_default();
+        if state == ZkMigrationState::Migration {
+            // Replicas on a controller are not those of an absent broker: see `late_topics`.
+            let voters = self.store.options().quorum.voters();
+            brokers.retain(|id, _| !voters.contains(id));
+        }
         if self.order.dry_run {
             let plan = plan_rollback(&self.ports).await.map_err(refused)?;
             let governance = self.ports.role.governance().await.map_err(refused)?;
@@ -128,8 +135,15 @@ impl Work {
             return Ok(RollbackReport { unseen_restarts, ..report.with_brokers_in_kraft_mode(&in_kraft_mode) });
         }
         let done = roll_back(&self.ports, self.handle.as_ref(), self.options()).await.map_err(refused)?;
-        let leftover_topics = proof_topic_names(&self.ports.log.image()).map(ToString::to_string).collect();
-        Ok(RollbackReport { leftover_topics, ..RollbackReport::done(self.place, state, &done, &brokers) })
+        let image = self.ports.log.image();
+        let leftover_topics = proof_topic_names(&image).map(ToString::to_string).collect();
+        let mut report = RollbackReport { leftover_topics, ..RollbackReport::done(self.place, state, &done, &brokers) };
+        // Before the copy no broker has heard of a controller.
+        if state == ZkMigrationState::Migration && done.migrating_anew.is_none() {
+            let patience = if done.elected.is_some() { self.order.election_max } else { Duration::ZERO };
+            repair_late_topics(&self.store, &image, patience, &mut report).await;
+        }
+        Ok(report)
     }
 }
 

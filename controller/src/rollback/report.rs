@@ -1,6 +1,6 @@
 //! What a rollback will do or has done, for terminals and for `--json`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use metadata_core::give_back::{GiveBackPlan, GiveBackStage, Governance};
 use metadata_core::id::NodeId;
@@ -85,6 +85,9 @@ pub struct RollbackReport {
     /// Empty topics that were created to prove a broker, and that the rollback has left in ZooKeeper.
     #[serde(default)]
     pub leftover_topics: Vec<String>,
+    /// Topics that brokers created meanwhile with replicas on a controller, and that the rollback has moved to brokers.
+    #[serde(default)]
+    pub repaired_topics: BTreeSet<String>,
     /// The broker that is the controller now.
     pub elected: Option<i32>,
     /// The KRaft controller of another log, if that one is active now.
@@ -235,6 +238,12 @@ impl RollbackReport {
             lines.push(format!("broker {id} is the controller, seen after {seconds:.3} s"));
         }
         lines.extend(self.migrating_anew.map(|id| format!("KRaft controller {id} of another log is active now")));
+        if !self.repaired_topics.is_empty() {
+            lines.push(format!(
+                "brokers created {} topics meanwhile with replicas on a controller; those replicas are on brokers now",
+                self.repaired_topics.len()
+            ));
+        }
         lines.extend(self.leftover_topics.iter().map(|topic| {
             format!(
                 "if the empty topic {topic}, which the controllers created to test a broker, is still there, delete it: \

@@ -6,6 +6,7 @@
 //! that are still in transit check a version that no longer exists, and an election that comes first changes that
 //! version and fails the multi.
 
+mod misplaced;
 mod partitions;
 mod restarts;
 
