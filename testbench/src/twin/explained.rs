@@ -56,7 +56,7 @@ impl Period {
             Self::WithKafka4 => "on brokers of Kafka 4, for good",
             Self::FromFinalize => "from `finalize` on, for good",
             Self::FromTheHandOver => "with Kafka 4's own controllers, for good",
-            Self::AfterTheUpgrade => "once `metadata.version` is Kafka 4's",
+            Self::AfterTheUpgrade => "once you have [raised `metadata.version`](cli/hand-over.md) to Kafka 4's",
         }
     }
 }
@@ -71,7 +71,7 @@ struct Explanation {
 
 const EXPLANATIONS: &[Explanation] = &[
     Explanation {
-        name: "the controller among the brokers",
+        name: "one more broker in the list",
         period: Period::UntilTheLastRestart,
         text: "Brokers in ZooKeeper mode list the leading controller as one more broker. It has no partitions. Monitoring that \
                counts brokers sees one too many.",
@@ -105,7 +105,7 @@ const EXPLANATIONS: &[Explanation] = &[
         period: Period::FromGo,
         text: "Replicas can be assigned to a broker that is down. New topics, new partitions and reassignments may use it, and then have a replica \
                that is out of sync until it is back: with three brokers, one of them down, a topic with three replicas used to be \
-               refused. The name of a deleted topic is free at once. A partition with no running replica at all is refused, where \
+               refused. A deleted topic no longer waits for that broker, so its name can be used again at once. A partition with no running replica at all is refused, where \
                it used to be created without a leader, and so is a replica on a broker that has never run.",
         covers: |it, when| {
             let before =
@@ -131,7 +131,7 @@ const EXPLANATIONS: &[Explanation] = &[
     Explanation {
         name: "zero or negative quotas",
         period: Period::FromGo,
-        text: "A quota of zero or less is refused, unless a broker in ZooKeeper mode gets the request. To lift a quota, delete it.",
+        text: "A quota of zero or less is refused; only brokers in ZooKeeper mode still accept it. To lift a quota, delete it.",
         covers: |it, when| {
             matches!(when.request, Some(Request::AlterQuota { value: Some("-1"), .. }))
                 && it.migrated == "INVALID_REQUEST"
@@ -170,7 +170,7 @@ const EXPLANATIONS: &[Explanation] = &[
     Explanation {
         name: "timestamps in the future",
         period: Period::WithKafka4,
-        text: "Messages whose timestamp is more than an hour ahead are refused, because the default of \
+        text: "Unless you have set a limit, messages whose timestamp is more than an hour ahead are refused, because the default of \
                `log.message.timestamp.after.max.ms` has changed. To keep taking them, set it to 9223372036854775807 in the brokers' files.",
         covers: |it, _| {
             it.about() == "config message.timestamp.after.max.ms" && it.migrated == "3600000 from DEFAULT_CONFIG"
@@ -179,7 +179,7 @@ const EXPLANATIONS: &[Explanation] = &[
     Explanation {
         name: "the limit for timestamps",
         period: Period::WithKafka4,
-        text: "`next` and `roll` replace `log.message.timestamp.difference.max.ms` by `log.message.timestamp.before.max.ms` and \
+        text: "If you have set `log.message.timestamp.difference.max.ms`, `next` and `roll` replace it with `log.message.timestamp.before.max.ms` and \
                `log.message.timestamp.after.max.ms`. Topics show the same limits as before, now as settings of the broker.",
         covers: |it, _| {
             let limits = ["config message.timestamp.before.max.ms", "config message.timestamp.after.max.ms"];
@@ -190,7 +190,8 @@ const EXPLANATIONS: &[Explanation] = &[
     Explanation {
         name: "tiny segments",
         period: Period::WithKafka4,
-        text: "Kafka 4 does not start with a `log.segment.bytes` below 1 MiB, so `next` and `roll` raise it to that.",
+        text: "Kafka 4 does not start with a `log.segment.bytes` below 1 MiB, so `next` and `roll` raise it to that. \
+               A topic with such a `segment.bytes` is a blocker, and you must raise that yourself.",
         covers: |it, _| {
             let before =
                 it.reference.strip_suffix(" from STATIC_BROKER_CONFIG").and_then(|bytes| bytes.parse::<u32>().ok());
@@ -203,8 +204,8 @@ const EXPLANATIONS: &[Explanation] = &[
         name: "writes after a failed disk",
         period: Period::FromFinalize,
         text: "If a follower's disk fails and its broker goes on with other disks, writes with `acks=all` wait until \
-               `replica.lag.time.max.ms` (30 seconds) has passed, because the leader still expects that follower back. They used to \
-               go on at once. A producer that gives up sooner, and whose application sends the message again, writes it twice.",
+               `replica.lag.time.max.ms` (30 seconds) has passed, because the leader still expects that follower back. Previously, \
+               writes resumed immediately. A producer that gives up sooner, and whose application sends the message again, writes it twice.",
         covers: |it, when| {
             fn without_repetitions(messages: &str) -> Vec<&str> {
                 let mut seen = BTreeSet::new();
@@ -220,8 +221,8 @@ const EXPLANATIONS: &[Explanation] = &[
         name: "reassignments while a broker is down",
         period: Period::FromTheHandOver,
         text: "A reassignment can end, and remove the old replicas, while a replica that stays is out of sync; it used to wait for \
-               that one. So don't move partitions while one of their brokers is down. Until it ends, the replicas that leave are \
-               listed by id.",
+               that one. So don't move partitions while one of their brokers is down. Until it ends, a description of the \
+               topic lists the replicas that leave by broker id, not in their former order.",
         covers: |it, when| {
             let about_replicas = ["ISR of", "leader of", "reassignment of", "replicas "];
             when.fault.is_some()
@@ -232,8 +233,8 @@ const EXPLANATIONS: &[Explanation] = &[
     Explanation {
         name: "partitions for an uneven topic",
         period: Period::FromTheHandOver,
-        text: "If the partitions of a topic have different numbers of replicas, new partitions must have as many as one that Kafka \
-               picks; that used to be partition 0. Give all partitions the same number before you add some.",
+        text: "If the partitions of a topic have different numbers of replicas, new partitions must have as many replicas \
+               as an arbitrary existing one; that used to be partition 0. Give all partitions the same number before you add some.",
         covers: |it, when| {
             let Some(request @ Request::AddPartitions { topic, .. }) = when.request else { return false };
             let sizes = when.partitions.iter().filter(|it| it.topic == *topic).map(|it| it.replicas.len());
@@ -245,10 +246,8 @@ const EXPLANATIONS: &[Explanation] = &[
     Explanation {
         name: "min.insync.replicas becomes dynamic",
         period: Period::AfterTheUpgrade,
-        text: "Kafka stores the controllers' `min.insync.replicas`, which you have copied from the brokers, as a dynamic default of the cluster. From \
-               then on a change in the brokers' files has no effect: use `kafka-configs.sh --entity-default`. Values for single \
-               brokers are dropped; `preflight` refuses those that differ until you have chosen one. A request that sets one, or that \
-               would remove the default, gets `INVALID_CONFIG`: the old `AlterConfigs` removes every default that it does not name.",
+        text: "`min.insync.replicas` in the brokers' files no longer has any effect, and can't be set for single brokers \
+               ([what to do](#mininsyncreplicas-in-kafka-4)).",
         covers: |it, when| {
             if let Some(Request::AlterConfig { resource: "BROKER", name, operation, key, .. }) = when.request {
                 let is_forbidden = match (name.is_empty(), *key == "min.insync.replicas") {
@@ -296,7 +295,10 @@ pub(super) fn explain(difference: &Difference, circumstances: &Circumstances<'_>
 /// The table of docs/what-changes.md.
 pub(crate) fn differences_as_markdown() -> String {
     let row = |it: &Explanation| format!("| {} | {} | {} |\n", it.name, it.period.in_words(), it.text);
-    format!("| | when | what is different |\n| --- | --- | --- |\n{}", EXPLANATIONS.iter().map(row).collect::<String>())
+    format!(
+        "| what | when | what is different |\n| --- | --- | --- |\n{}",
+        EXPLANATIONS.iter().map(row).collect::<String>()
+    )
 }
 
 #[cfg(test)]

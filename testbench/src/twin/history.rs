@@ -120,6 +120,15 @@ impl Step {
         matches!(self, Self::Advance | Self::RollBack { .. })
     }
 
+    /// The stage of the migrated cluster after this step.
+    pub(super) fn stage_after(&self, before: Stage) -> Stage {
+        match (self, before) {
+            (Self::Advance, _) => before.next(),
+            (Self::RollBack { .. }, Stage::DualWrite(_)) => Stage::ZooKeeper,
+            _ => before,
+        }
+    }
+
     /// Its group and its name in the report.
     pub(super) fn kind(&self) -> (&'static str, String) {
         let variant = |it: &dyn fmt::Debug| format!("{it:?}").chars().take_while(char::is_ascii_alphabetic).collect();

@@ -32,7 +32,7 @@ use zk2kraft::cli::Shell;
 
 use self::clients::Clients;
 pub(crate) use self::explained::differences_as_markdown;
-use self::history::History;
+use self::history::{History, Stage};
 use self::pair::{Pair, Stop};
 use self::report::{FailedHistory, Tally, TwinReport};
 use crate::harness::Run;
@@ -54,9 +54,14 @@ pub(crate) struct TwinOptions {
 /// Runs the histories, and shrinks the first one that has a difference.
 ///
 /// # Errors
-/// A client or a release of Kafka can't be had. What goes wrong within a history is in the report.
+/// A step does not exist, or a client or a release of Kafka can't be had. What goes wrong within a history is in the report.
 pub(crate) async fn run(options: &TwinOptions, shell: &Shell) -> Result<TwinReport, Failure> {
     let (lab, shapes) = (Lab::new(shell)?, shapes()?);
+    let count = generate::generate_history(options.first_seed, &shapes, options.quick).steps.len();
+    if let Some(unknown) = options.steps.iter().flatten().find(|number| !(1..=count).contains(*number)) {
+        return Err(Failure::usage(format!("this history has no step {unknown}, only 1 to {count}"))
+            .next("see its steps with --list in place of --steps"));
+    }
     let twin = Twin { options, shell, clients: Clients::start(&lab).await? };
     let history = |seed| {
         let history = generate::generate_history(seed, &shapes, options.quick);
@@ -93,14 +98,16 @@ pub(crate) fn describe_history(seed: u64, quick: bool) -> Result<Vec<String>, Fa
     let History { settings, steps, .. } = generate::generate_history(seed, &shapes()?, quick);
     let lines = settings.lines.iter().map(|(key, value)| format!("{key}={value}"));
     let head = format!(
-        "from {}; access control: {}; racks: {}; migration settings: {}",
+        "configuration: {}; access control: {}; racks: {}; migration settings: {}",
         settings.source, settings.is_secured, settings.has_racks, settings.uses_migration_settings
     );
-    Ok([head]
-        .into_iter()
-        .chain(lines)
-        .chain(steps.iter().map(|(number, step)| format!("{number:3} {step:?}")))
-        .collect())
+    let mut stage = Stage::ZooKeeper;
+    let steps = steps.iter().map(|(number, step)| {
+        let line = format!("{number:3} {:12} {step:?}", format!("{stage:?}"));
+        stage = step.stage_after(stage);
+        line
+    });
+    Ok([head].into_iter().chain(lines).chain(steps).collect())
 }
 
 struct Twin<'a> {

@@ -20,8 +20,8 @@ pub(crate) struct Args {
     #[arg(long, requires = "seed", conflicts_with = "mutant")]
     two_writers: bool,
 
-    /// Run only histories in which whole controllers migrate brokers with messages
-    #[arg(long, conflicts_with_all = ["two_writers", "mutant"])]
+    /// Run the other kind of histories, in which complete controllers migrate brokers with messages
+    #[arg(long, conflicts_with_all = ["two_writers", "mutant", "list_mutants"])]
     messages: bool,
 
     /// Run new histories for N seconds, after those that have failed before
@@ -116,7 +116,7 @@ fn one(seed: u64, play: Play, mutant: Option<Mutant>) -> VerbResult {
         return Err(failure);
     }
     let mut outcome = Outcome::done().say(format!(
-        "seed {seed}: {} after {} ms of its time and {} events; digest {:016x}",
+        "seed {seed}: {} after {} ms of virtual time and {} events; digest {:016x}",
         history.end, history.virtual_ms, history.events, history.digest
     ));
     for (kind, count) in &history.coverage {

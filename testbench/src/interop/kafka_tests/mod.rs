@@ -61,6 +61,11 @@ pub(super) async fn run(lab: &Lab, options: &KafkaTestsOptions, quick: bool) -> 
         (true, true) => QUICK.map(str::to_owned).to_vec(),
         (true, false) => all(),
     };
+    if let Some(unknown) = wanted.iter().find(|class| class.split('#').next().is_some_and(|it| !it.contains('.'))) {
+        let list = if options.zookeeper_mode { "kafka-tests-zookeeper-mode.tsv" } else { "kafka-tests.tsv" };
+        return Err(Failure::usage(format!("{unknown} is not a known class of Kafka's tests"))
+            .next(format!("choose one from testbench/data/{list}, or name the class with its package")));
+    }
     let judged = if options.judged.is_empty() { &[Judged::Ours][..] } else { &options.judged };
     if judged.contains(&Judged::Kafka) && (options.tls || options.kill_leaders || options.pause_leaders) {
         return Err(Failure::usage("Kafka's harness has one controller of its own, in plain text")
