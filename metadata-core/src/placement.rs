@@ -50,13 +50,25 @@ impl Placer {
     pub fn over(image: &MetadataImage) -> Self {
         let (mut ring, mut fenced) = (Vec::new(), Vec::new());
         for (id, broker) in image.cluster().brokers() {
-            let seat = Seat { id, rack: broker.rack.as_deref().map(Into::into) };
             match (broker.fenced, broker.in_controlled_shutdown) {
-                (true, _) => fenced.push(seat),
+                (true, _) => fenced.push(id),
                 (false, true) => {}
-                (false, false) => ring.push(seat),
+                (false, false) => ring.push(id),
             }
         }
+        Self::of(image, &ring, &fenced)
+    }
+
+    /// For an image that may be out of date: `live` are the brokers that run, and its other brokers count as fenced.
+    pub fn over_live(image: &MetadataImage, live: &[NodeId]) -> Self {
+        let others: Vec<_> = image.cluster().brokers().map(|(id, _)| id).filter(|id| !live.contains(id)).collect();
+        Self::of(image, live, &others)
+    }
+
+    fn of(image: &MetadataImage, live: &[NodeId], fenced: &[NodeId]) -> Self {
+        let seat =
+            |&id| Seat { id, rack: image.cluster().broker(id).and_then(|it| it.rack.as_deref()).map(Into::into) };
+        let (ring, fenced): (Vec<_>, _) = (live.iter().map(seat).collect(), fenced.iter().map(seat).collect());
         let racks = ring.iter().map(|seat| &seat.rack).collect::<BTreeSet<_>>().len();
         Self { ring: by_turns(ring), fenced, all: image.cluster().brokers().map(|(id, _)| id).collect(), racks }
     }

@@ -43,6 +43,18 @@ fn what_was_typed_in_place_of_a_pair_is_shown_nowhere() {
 }
 
 #[test]
+fn a_step_or_a_class_that_does_not_exist_is_named() {
+    for (line, reason) in [
+        ("twin --seed 5 --steps 999", "has no step 999"),
+        ("interop kafka-tests NoSuch", "NoSuch is not a known class"),
+    ] {
+        let output = xtask(&line.split(' ').collect::<Vec<_>>());
+        let stderr = text(&output.stderr);
+        assert!(!output.status.success() && stderr.contains(reason), "{line}: {stderr}");
+    }
+}
+
+#[test]
 fn a_line_that_is_not_understood_has_an_object_with_its_verb() {
     for (line, verb) in [("seed --json --replicas 7", "seed"), ("--json change", "change"), ("--json sead", "")] {
         let output = xtask(&line.split(' ').collect::<Vec<_>>());

@@ -10,6 +10,8 @@ mod alone;
 mod listing;
 mod login;
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
@@ -18,7 +20,7 @@ use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse, 
 use kafka_protocol::protocol::Request as _;
 use metadata_core::id::NodeId;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 pub(super) use self::alone::answer_alone;
 use self::login::{Login, SessionEnd};
@@ -31,6 +33,9 @@ use crate::kerberos::{Acceptor, GSSAPI};
 /// The most of a response that is examined. Those to SaslAuthenticate and ApiVersions have a few hundred bytes, and a
 /// list of brokers some dozens for each.
 const LOOKED_AT_MAX: usize = 1 << 20;
+
+/// How long a broker may take to show that a session lasts. If it is paused, the client has to connect and authenticate again.
+const SESSION_CHECK_MAX: Duration = Duration::from_secs(10);
 
 /// The brokers to which requests are relayed.
 #[async_trait]
@@ -116,7 +121,8 @@ impl Neighbour {
     async fn still_answers(&mut self) -> bool {
         // Version 0, which has no body, with the correlation id 0 and an empty client id.
         let frame = [&ApiVersionsRequest::KEY.to_be_bytes()[..], &[0; 8]].concat();
-        self.send(&frame.into()).await.is_ok() && self.answer().await.is_ok()
+        let asked = async { self.send(&frame.into()).await.is_ok() && self.answer().await.is_ok() };
+        timeout(SESSION_CHECK_MAX, asked).await.unwrap_or(false)
     }
 
     /// Relays a response of any length. `edit` may replace its beginning, of which it gets `looked_at` bytes at most.

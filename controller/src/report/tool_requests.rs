@@ -91,7 +91,8 @@ async fn look_during_dual_write(
     let mut topics_due = Instant::now() + TOPICS_READ_EVERY_MIN;
     loop {
         sleep(ADMIN_READ_EVERY).await;
-        if status.borrow().state != State::DualWrite {
+        // A migration that a rollback has stopped keeps its last state, and the rollback writes such requests itself.
+        if status.borrow().state != State::DualWrite || status.has_changed().is_err() {
             found.send_replace(BTreeSet::new());
             // A leader that has only just claimed ZooKeeper has more urgent work.
             topics_due = Instant::now() + TOPICS_READ_EVERY_MIN;

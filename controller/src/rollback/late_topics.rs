@@ -1,57 +1,97 @@
 //! Watches over the topics that brokers create while the role goes back to them; `ZkStore::repair_misplaced_topics` says why.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use broker_registry::watched_czxid;
 use metadata_core::give_back::ControllerRole as _;
+use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use store_zk::ZkStore;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::report::RollbackReport;
-
-/// How long no misplaced topic may appear. ZooKeeper does not show when the brokers have heard from their new controller.
+/// How long no misplaced topic may appear once the controller has sent its metadata. That is the time which a broker gets to
+/// apply it, and to finish a creation that it has begun.
 const QUIET_FOR: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(250);
 
-/// Repairs such topics for `patience` at most, and adds to `report` what was done and what is left.
+/// The least time that an elected controller gets to start, and the repair to end.
+const PATIENCE_MIN: Duration = Duration::from_secs(10);
+
+/// What was done about such topics.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct TopicRepair {
+    /// The topics whose replicas were moved to brokers.
+    pub(super) topics: BTreeSet<String>,
+    /// The broker that is the controller afterwards, because a repair may cause an election.
+    pub(super) elected: Option<NodeId>,
+}
+
+/// Whether a broker may take a controller for another broker: only one without migration settings does.
+pub(super) fn has_brokers_without_migration_settings(image: &MetadataImage) -> bool {
+    image.cluster().brokers().any(|(_, it)| watched_czxid(it.incarnation_id).is_some())
+}
+
+/// Repairs such topics until no more can appear, for `patience` at most. `elected` is the brokers' controller.
+///
+/// # Errors
+/// What is left to do, as a sentence for the operator.
 pub(super) async fn repair_late_topics(
     store: &ZkStore,
     image: &MetadataImage,
+    elected: Option<NodeId>,
     patience: Duration,
-    report: &mut RollbackReport,
-) {
-    let (began, quiet_for) = (Instant::now(), if report.wrote { QUIET_FOR } else { Duration::ZERO });
-    let mut last_seen = began;
+) -> Result<TopicRepair, String> {
+    let mut repair = TopicRepair { topics: BTreeSet::new(), elected };
+    let Some(elected) = elected else {
+        return take_step(store, image, &mut repair).await.map(|()| repair);
+    };
+    let patience = patience.max(PATIENCE_MIN);
+    wait_for_controller_start(store, elected, patience).await?;
+    let (began, mut quiet_since) = (Instant::now(), Instant::now());
     loop {
-        let left = store.repair_misplaced_topics(image).await;
-        // The repair may have caused another election.
-        if !report.repaired_topics.is_empty() {
-            report.elected = store.governance().await.ok().and_then(|now| now.elected_broker()).map(|id| id.0);
-        }
-        let trouble = match left {
-            Ok(topics) if topics.is_empty() && (report.elected.is_some() || report.repaired_topics.is_empty()) => None,
-            Ok(topics) if topics.is_empty() => Some("no broker has become the controller again".to_owned()),
-            Ok(topics) => {
-                let trouble = format!(
-                    "brokers have just created these topics with replicas on a controller, and they can only be repaired \
-                     while all brokers run: {}",
-                    topics.join(", ")
-                );
-                report.repaired_topics.extend(topics);
-                Some(trouble)
-            }
-            Err(error) => Some(format!("it is not known whether new topics have replicas on a controller: {error}")),
-        };
-        let is_late = began.elapsed() >= patience;
-        match trouble {
-            Some(trouble) if is_late => {
-                report.repaired_topics.clear();
-                return report.troubles.push(trouble);
-            }
-            Some(_) => last_seen = Instant::now(),
-            None if is_late || last_seen.elapsed() >= quiet_for => return,
-            None => {}
+        match take_step(store, image, &mut repair).await {
+            Err(trouble) if began.elapsed() >= patience => return Err(trouble),
+            Err(_) => quiet_since = Instant::now(),
+            Ok(()) if quiet_since.elapsed() >= QUIET_FOR => return Ok(repair),
+            Ok(()) => {}
         }
         sleep(POLL).await;
     }
+}
+
+async fn wait_for_controller_start(store: &ZkStore, elected: NodeId, patience: Duration) -> Result<(), String> {
+    let (deadline, seconds) = (Instant::now() + patience, patience.as_secs());
+    let reason = loop {
+        match timeout_at(deadline, store.wait_for_controller_start()).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(_)) if Instant::now() + POLL < deadline => sleep(POLL).await,
+            Ok(Err(error)) => {
+                break format!("it is not known whether broker {elected} has started as the controller ({error})");
+            }
+            Err(_) => {
+                break format!("broker {elected} is the controller, but has not finished starting within {seconds} s");
+            }
+        }
+    };
+    Err(format!("{reason}; until it has, brokers may create topics with replicas on a controller of zk2kraft"))
+}
+
+/// Fails with what is left to do.
+async fn take_step(store: &ZkStore, image: &MetadataImage, repair: &mut TopicRepair) -> Result<(), String> {
+    let failed = |error| format!("new topics may have replicas on a controller, and could not be repaired: {error}");
+    let left = store.repair_misplaced_topics(image).await.map_err(failed)?;
+    if !left.is_empty() {
+        let names = left.join(", ");
+        repair.topics.extend(left);
+        return Err(format!(
+            "brokers have just created these topics with replicas on a controller, and they can only be repaired while all \
+             brokers run: {names}"
+        ));
+    }
+    if !repair.topics.is_empty() {
+        let elected = store.governance().await.map_err(failed)?.elected_broker();
+        repair.elected = Some(elected.ok_or("no broker has become the controller again")?);
+    }
+    Ok(())
 }

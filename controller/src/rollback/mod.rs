@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use broker_service::write::Turns;
+use fencing::FixedQuorum;
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, Outcome};
 use metadata_core::give_back::{ControllerRole as _, GiveBackPlan, GiveBackStage, RollbackKeeper, RollbackProgress};
@@ -37,7 +38,7 @@ use crate::interceptor::Interceptor;
 use crate::options::ControllerOptions;
 use crate::process::{Controller, not_opened, zk_store};
 use crate::quorum::leads;
-use crate::rollback::late_topics::repair_late_topics;
+use crate::rollback::late_topics::{has_brokers_without_migration_settings, repair_late_topics};
 use crate::rollback::report::{RollbackReport, Where};
 use crate::rollback::seal::{Seal, SealKeeper};
 use crate::takeover::proof::proof_topic_names;
@@ -139,9 +140,12 @@ impl Work {
         let leftover_topics = proof_topic_names(&image).map(ToString::to_string).collect();
         let mut report = RollbackReport { leftover_topics, ..RollbackReport::done(self.place, state, &done, &brokers) };
         // Before the copy no broker has heard of a controller.
-        if state == ZkMigrationState::Migration && done.migrating_anew.is_none() {
-            let patience = if done.elected.is_some() { self.order.election_max } else { Duration::ZERO };
-            repair_late_topics(&self.store, &image, patience, &mut report).await;
+        let was_among_brokers = state == ZkMigrationState::Migration && has_brokers_without_migration_settings(&image);
+        if was_among_brokers && done.migrating_anew.is_none() {
+            match repair_late_topics(&self.store, &image, done.elected, self.order.election_max).await {
+                Ok(repair) => (report.repaired_topics, report.elected) = (repair.topics, repair.elected.map(|id| id.0)),
+                Err(trouble) => report.troubles.push(trouble),
+            }
         }
         Ok(report)
     }
@@ -460,7 +464,10 @@ async fn look_again(
         data_dir: Some(data_dir.path.display().to_string()),
         zookeeper: options.connector.describe(),
     };
-    let store = Arc::new(zk_store(options.connector, &options.settings, data_dir.quorum(), version, None));
+    // Brokers may have given replicas to any controller that has led: see `late_topics`.
+    let voters = log.leaders.iter().copied().chain([data_dir.node_id]).collect();
+    let quorum = Arc::new(FixedQuorum::new(data_dir.quorum().identity(), voters));
+    let store = Arc::new(zk_store(options.connector, &options.settings, quorum, version, None));
     let ports = RollbackPorts {
         log: Arc::new(LogAtRest(log)),
         role: Arc::<ZkStore>::clone(&store),

@@ -11,6 +11,7 @@ mod fake_captured;
 mod fake_claims;
 mod fake_faults;
 mod fake_give_back;
+mod fake_late_topics;
 mod fake_marks;
 mod fake_passwords;
 mod fake_shared;

@@ -11,8 +11,11 @@ use controller::failure::Failure;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, FetchRequest, ProduceRequest, TopicName};
+use kafka_protocol::messages::{
+    BrokerId, CreateTopicsRequest, FetchRequest, MetadataRequest, ProduceRequest, TopicName,
+};
 use kafka_protocol::protocol::{Request, StrBytes};
 use kafka_protocol::records::{
     Compression, NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, Record, RecordBatchDecoder,
@@ -96,6 +99,13 @@ impl Client {
         let mut all = self.metadata(broker).await?.partitions.into_iter();
         all.find(|it| it.topic == topic && it.partition == partition)
             .ok_or_else(|| format!("broker {broker} does not know {topic}-{partition}"))
+    }
+
+    /// Asks a broker for a topic as a producer does, so that the broker creates it if it does not know it.
+    pub(crate) async fn ask_for_topic(&self, broker: i32, name: &str) -> Result<(), String> {
+        let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
+        let request = MetadataRequest::default().with_topics(Some(vec![topic]));
+        self.ask(broker, &request.with_allow_auto_topic_creation(true), 9).await.map(drop)
     }
 
     /// Creates a topic with these replicas for each partition, with retries, and waits until broker `via` knows it.

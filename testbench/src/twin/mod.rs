@@ -56,16 +56,18 @@ pub(crate) struct TwinOptions {
 /// # Errors
 /// A step does not exist, or a client or a release of Kafka can't be had. What goes wrong within a history is in the report.
 pub(crate) async fn run(options: &TwinOptions, shell: &Shell) -> Result<TwinReport, Failure> {
-    let (lab, shapes) = (Lab::new(shell)?, shapes()?);
-    let count = generate::generate_history(options.first_seed, &shapes, options.quick).steps.len();
+    let shapes = shapes()?;
+    let generate = |seed| generate::generate_history(seed, &shapes, options.quick);
+    let count = generate(options.first_seed).steps.len();
     if let Some(unknown) = options.steps.iter().flatten().find(|number| !(1..=count).contains(*number)) {
         return Err(Failure::usage(format!("this history has no step {unknown}, only 1 to {count}"))
             .next("see its steps with --list in place of --steps"));
     }
+    let lab = Lab::new(shell)?;
     let twin = Twin { options, shell, clients: Clients::start(&lab).await? };
-    let history = |seed| {
-        let history = generate::generate_history(seed, &shapes, options.quick);
-        options.steps.as_ref().map_or_else(|| history.clone(), |numbers| history.only(numbers))
+    let history = |seed| match &options.steps {
+        Some(numbers) => generate(seed).only(numbers),
+        None => generate(seed),
     };
     let seeds = (0..).map(|index| options.first_seed.wrapping_add(index)).take(options.histories);
     let mut runs = stream::iter(seeds).map(async |seed| twin.play(&history(seed)).await).buffer_unordered(options.jobs);

@@ -117,9 +117,14 @@ fn conclude(report: &RollbackReport, anew: &str, look_again: &str, shell: &Shell
         shell.say(line);
     }
     let failure = Failure::failed("the controller role was given back, but the cluster is not healthy")
-        .whys(report.troubles.clone())
-        .next("start a broker in ZooKeeper mode, or restart one: it is elected when it registers")
-        .next(format!("then check again: {look_again}"));
+        .whys(report.troubles.clone());
+    let first = match report.elected {
+        None => "start a broker in ZooKeeper mode, or restart one: it is elected when it registers",
+        Some(_) => {
+            "start each broker that is down, and give the controller time to start: it logs `Ready to serve as the new controller`"
+        }
+    };
+    let failure = failure.next(first).next(format!("then check again: {look_again}"));
     Err(failure.fields(fields))
 }
 

@@ -304,6 +304,13 @@ async fn a_response_without_an_error_is_not_always_consent() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_paused_broker_does_not_confirm_a_session() {
+    let (here, _paused) = tokio::io::duplex(1 << 16);
+    let mut broker = Neighbour { id: NodeId(1), stream: Box::new(here) };
+    assert_eq!(timeout(Duration::from_secs(3_600), broker.still_answers()).await, Ok(false));
+}
+
 #[tokio::test]
 async fn a_session_whose_end_the_broker_has_not_named_lasts_as_long_as_the_broker_answers() {
     const PASSWORD: (&str, &[&str]) = ("PLAIN", &["\0admin\0secret"]);

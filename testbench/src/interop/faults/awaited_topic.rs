@@ -10,8 +10,7 @@ use std::time::Duration;
 use controller::failure::Failure;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, DescribeConfigsRequest, MetadataRequest};
+use kafka_protocol::messages::{CreateTopicsRequest, DescribeConfigsRequest};
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::sleep;
 
@@ -61,9 +60,7 @@ async fn race(cluster: &Cluster<'_>, prefix: &str) -> Result<Vec<String>, Failur
         let name = format!("{prefix}-{number}");
         let ask = async {
             sleep(Duration::from_millis(number % DELAY_MAX_MS)).await;
-            let topic = MetadataRequestTopic::default().with_name(Some(topic_name(&name)));
-            let request = MetadataRequest::default().with_topics(Some(vec![topic]));
-            cluster.client.ask(asked, &request.with_allow_auto_topic_creation(true), 9).await
+            cluster.client.ask_for_topic(asked, &name).await
         };
         let request = creation(&name);
         let (response, _) = tokio::join!(cluster.client.ask_controller(asked, &request, 5), ask);

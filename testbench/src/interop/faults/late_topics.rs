@@ -3,50 +3,105 @@
 use std::time::Duration;
 
 use controller::failure::Failure;
-use kafka_protocol::messages::MetadataRequest;
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use store_zk::znode::path;
+use store_zk::znode::topic::TopicZnode;
 use tokio::time::sleep;
 
-use crate::harness::{Cluster, Run, Setup, topic_name};
+use crate::harness::{Cluster, Run, Setup};
 
 const BROKERS: i32 = 3;
 const TOPIC_EVERY: Duration = Duration::from_millis(100);
-const TOPICS_MAX: usize = 40;
+const TOPICS: usize = 40;
 
-/// With one replica a partition on the controller has no leader; with two it lacks a copy.
-pub(super) async fn run(run: &Run, replicas: usize, has_controller: bool) -> Result<(), Failure> {
+/// How long the brokers' controller is kept from starting: less than its session in ZooKeeper lasts.
+const PAUSE: Duration = Duration::from_secs(4);
+
+/// With one replica, a partition on the controller never gets a leader.
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let cluster = take_over(run, 1).await?;
+    run.step("a client asks for new topics while `rollback` runs");
+    tokio::try_join!(ask_for_topics(&cluster), cluster.operator.require(&["rollback"]))?;
+    check_topics(&cluster, 1).await?;
+    cluster.check_works().await
+}
+
+/// With two replicas it lacks a copy. The controller is dead, so its log does not show that a broker has died too.
+pub(super) async fn run_unseen(run: &Run) -> Result<(), Failure> {
+    let mut cluster = take_over(run, 2).await?;
+    run.step("the controller is killed, and then broker 2");
+    cluster.controllers.kill();
+    cluster.kill_together(&[2]).await?;
+    run.step("a client asks for new topics while `rollback` runs");
+    let file = cluster.controllers.file().display().to_string();
+    let rollback = ["rollback", "--zookeeper-config", &file, "--election-seconds", "10"];
+    let (_, first) = tokio::try_join!(ask_for_topics(&cluster), cluster.operator.run(&rollback))?;
+    // A partition on the controller and on broker 2 has never had a leader, so Kafka's controller can't reassign it.
+    let says_why = first.text.contains("can only be repaired while all brokers run");
+    run.check(
+        "the rollback repairs every topic, or says that it needs broker 2",
+        first.succeeded() || says_why,
+        &first,
+    );
+    run.check("its own requests are not taken for those of an old tool", !first.text.contains("is ignored"), &first);
+    cluster.brokers[2].start().await?;
+    if !first.succeeded() {
+        cluster.operator.require(&rollback[..3]).await?;
+    }
+    check_topics(&cluster, 2).await?;
+    cluster.check_works().await
+}
+
+/// The brokers' controller needs long to start, as in a large cluster, and the topics are only created near the end of that.
+pub(super) async fn run_slow_election(run: &Run) -> Result<(), Failure> {
+    let mut cluster = take_over(run, 1).await?;
+    run.step("the broker that is elected during `rollback` is paused at once");
+    let Cluster { operator, brokers, zookeeper, client, .. } = &mut cluster;
+    let pause = async {
+        let elected = loop {
+            if let Some(id) = zookeeper.controller().await.filter(|id| *id < BROKERS) {
+                break id;
+            }
+        };
+        let broker = &mut brokers[elected.unsigned_abs() as usize];
+        broker.signal("STOP")?;
+        sleep(PAUSE).await;
+        for number in 0..BROKERS {
+            client.ask_for_topic((elected + 1) % BROKERS, &format!("late-{number}")).await.map_err(Failure::failed)?;
+        }
+        broker.signal("CONT")
+    };
+    tokio::try_join!(pause, operator.require(&["rollback"]))?;
+    check_topics(&cluster, 1).await?;
+    cluster.check_works().await
+}
+
+async fn take_over(run: &Run, replicas: usize) -> Result<Cluster<'_>, Failure> {
     let setup = Setup::brokers(BROKERS).controllers(1).setting("num.partitions", "4");
     let mut cluster = Cluster::start(run, setup.setting("default.replication.factor", &replicas.to_string())).await?;
     cluster.fill_topic("orders", &[&[0, 1, 2]], 100).await?;
     cluster.take_over().await?;
+    Ok(cluster)
+}
 
-    let file = cluster.controllers.file().display().to_string();
-    let mut rollback = vec!["rollback"];
-    if !has_controller {
-        run.step("the controller is killed");
-        cluster.controllers.kill();
-        rollback.extend(["--zookeeper-config", &file]);
+async fn ask_for_topics(cluster: &Cluster<'_>) -> Result<(), Failure> {
+    for number in 0..TOPICS {
+        cluster.client.ask_for_topic(0, &format!("late-{number}")).await.map_err(Failure::failed)?;
+        sleep(TOPIC_EVERY).await;
     }
-    run.step("a client asks for new topics while `rollback` runs");
-    let create = async {
-        for number in 0..TOPICS_MAX {
-            let topic = MetadataRequestTopic::default().with_name(Some(topic_name(&format!("late-{number}"))));
-            let request = MetadataRequest::default().with_topics(Some(vec![topic]));
-            cluster.client.ask(0, &request.with_allow_auto_topic_creation(true), 9).await.map_err(Failure::failed)?;
-            sleep(TOPIC_EVERY).await;
-        }
-        Ok::<_, Failure>(())
-    };
-    tokio::try_join!(create, cluster.operator.require(&rollback))?;
+    Ok(())
+}
 
-    let mut wrong = Vec::new();
-    for name in cluster.zookeeper.children("/brokers/topics").await?.iter().filter(|it| it.starts_with("late-")) {
-        let znode = cluster.zookeeper.get(&format!("/brokers/topics/{name}")).await?.unwrap_or_default();
-        let is_on_brokers = |ids: &Vec<i32>| ids.len() == replicas && ids.iter().all(|id| *id < BROKERS);
-        let partitions: std::collections::BTreeMap<String, Vec<i32>> =
-            serde_json::from_value(znode["partitions"].clone()).map_err(|error| Failure::failed(error.to_string()))?;
-        wrong.extend((!partitions.values().all(is_on_brokers)).then(|| name.clone()));
+async fn check_topics(cluster: &Cluster<'_>, replicas: usize) -> Result<(), Failure> {
+    let mut names = cluster.zookeeper.children(path::TOPICS).await?;
+    names.retain(|name| name.starts_with("late-"));
+    let mut wrong = 0;
+    for name in &names {
+        let znode = cluster.zookeeper.get(&path::topic(name)).await?.unwrap_or_default().to_string();
+        let znode = TopicZnode::decode(znode.as_bytes()).map_err(|error| Failure::failed(error.to_string()))?;
+        let mut all = znode.partitions.values().map(|it| &it.replicas);
+        wrong += usize::from(!all.all(|ids| ids.len() == replicas && ids.iter().all(|id| id.0 < BROKERS)));
     }
-    run.check("every replica is on a broker", wrong.is_empty(), format!("{} topics have others", wrong.len()));
-    cluster.check_works().await
+    let seen = format!("{wrong} of {} topics have others", names.len());
+    cluster.run.check("every replica is on a broker", wrong == 0 && !names.is_empty(), seen);
+    Ok(())
 }

@@ -120,8 +120,9 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "user-deleted-later", labels: &[], run: |run| Box::pin(deleted_user::run_after_hand_over(run)) },
     Scenario { name: "regranted-right", labels: &[], run: |run| Box::pin(regranted_right::run(run)) },
     Scenario { name: "hasty-rollback", labels: &[], run: |run| Box::pin(hasty_rollback::run(run)) },
-    Scenario { name: "late-topics", labels: &[], run: |run| Box::pin(late_topics::run(run, 1, true)) },
-    Scenario { name: "unseen-topics", labels: &[], run: |run| Box::pin(late_topics::run(run, 2, false)) },
+    Scenario { name: "late-topics", labels: &[], run: |run| Box::pin(late_topics::run(run)) },
+    Scenario { name: "unseen-topics", labels: &[], run: |run| Box::pin(late_topics::run_unseen(run)) },
+    Scenario { name: "slow-election", labels: &[], run: |run| Box::pin(late_topics::run_slow_election(run)) },
     Scenario { name: "refused-log", labels: &[], run: |run| Box::pin(refused_log::run(run)) },
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
 ];

@@ -8,6 +8,7 @@ use broker_service::KafkaError;
 use futures::FutureExt as _;
 use metadata_core::id::ZkVersion;
 use store_zk::client::{CreateMode, ZkAcl, ZkOp};
+use store_zk::znode::path::PREFERRED_ELECTION;
 
 use super::broker::{Metadata, PORT};
 use super::cluster::Cluster;
@@ -70,6 +71,9 @@ impl Cluster {
         }
         self.move_leaders(&mut own);
         self.tell_brokers(&mut own);
+        if self.net.zookeeper.node(PREFERRED_ELECTION).is_some() {
+            self.write(&own, vec![ZkOp::delete(PREFERRED_ELECTION, None)]);
+        }
         self.kafka_controller = Some(own);
     }
 
