@@ -13,6 +13,7 @@ use serde_json::Value;
 use store_zk::client::{
     CreateMode, NodeData, ReadOutcome, ZkAcl, ZkCode, ZkConnector, ZkError, ZkOp, ZkRead, ZkSession,
 };
+use store_zk::znode::path::PREFERRED_ELECTION;
 
 use super::Broker;
 use super::metadata::{Partition, Topic, Topics};
@@ -79,8 +80,22 @@ impl Membership {
                 Err(error) if error.code() == Some(ZkCode::NoNode) => continue,
                 read => json(&read?)["brokerid"].as_i64(),
             };
-            self.broker.memory().is_controller = named == Some(i64::from(self.broker.id.0));
-            changed.await;
+            let is_controller = named == Some(i64::from(self.broker.id.0));
+            self.broker.memory().is_controller = is_controller;
+            tokio::select! {
+                _ = changed => {}
+                Err(error) = self.delete_election_requests(), if is_controller => return Err(error),
+            }
+        }
+    }
+
+    /// Kafka's controller deletes them once it has started, which a rollback waits for.
+    async fn delete_election_requests(&self) -> Result<std::convert::Infallible, ZkError> {
+        loop {
+            match self.session.watch_exists(PREFERRED_ELECTION).await? {
+                (Some(_), _) => drop(self.session.multi(vec![ZkOp::delete(PREFERRED_ELECTION, None)]).await?),
+                (None, requested) => drop(requested.await),
+            }
         }
     }
 

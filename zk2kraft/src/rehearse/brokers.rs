@@ -45,8 +45,16 @@ impl Candidate {
 /// Waits until there is no controller, then registers as Kafka's brokers do: in one transaction with the next epoch.
 async fn elect(broker: NodeId, session: &Arc<dyn ZkSession>) -> Result<(), ZkError> {
     let (present, change) = session.watch_exists(path::CONTROLLER).await?;
-    if present.is_some() {
-        change.await;
+    if let Some(controller) = present {
+        // A rollback waits for a broker that is the controller to delete this request. Ours has a persistent znode.
+        let (request, requested) = session.watch_exists(path::PREFERRED_ELECTION).await?;
+        if request.is_some() && controller.ephemeral_owner != 0 {
+            return session.multi(vec![ZkOp::delete(path::PREFERRED_ELECTION, None)]).await.map(drop);
+        }
+        tokio::select! {
+            _ = change => {}
+            _ = requested => {}
+        }
         return Ok(());
     }
     let known = session.get_data(path::CONTROLLER_EPOCH).await?;
