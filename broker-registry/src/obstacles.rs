@@ -25,9 +25,6 @@ pub(crate) fn obstacles(id: NodeId, presence: &BrokerPresence, view: &ClusterVie
     reasons.extend(incompatibilities(presence, &facts, view));
     if let Some(refused) = view.refused_itself(id) {
         reasons.push(UnreadyReason::Refused(refused.refusal.clone()));
-    } else if let Some(principal) = view.sessions.asks_in_vain(id) {
-        // It gets no further, because it must read the log before it registers.
-        reasons.push(UnreadyReason::MayNotRead { principal: principal.to_owned() });
     } else if !duplicate && !facts.has_session && may_lack_the_flag(&facts, view) {
         reasons.push(UnreadyReason::WithoutTheFlag);
     }

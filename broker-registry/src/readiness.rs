@@ -191,8 +191,16 @@ fn standing(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: Service)
         reasons.push(UnreadyReason::HasTheControllersId { replicas });
     }
     let waived = |reason: &UnreadyReason| service == Service::NoneByOperatorsWord && reason.is_waived_when_unserved();
-    let (waived, unready): (Vec<_>, Vec<_>) = reasons.into_iter().partition(waived);
+    let (waived, mut unready): (Vec<_>, Vec<_>) = reasons.into_iter().partition(waived);
     let mut warnings: Vec<_> = waived.into_iter().map(BrokerWarning::Waived).collect();
+    // Anybody can use a broker's id, so this may explain why a broker is not ready, but must never make it so.
+    if let Some(principal) = view.sessions.unauthorized(id).map(str::to_owned) {
+        if !unready.is_empty() {
+            unready.push(UnreadyReason::Unauthorized { principal });
+        } else if !facts.in_zookeeper {
+            warnings.push(BrokerWarning::Unauthorized { principal });
+        }
+    }
     if facts.in_zookeeper {
         warnings.extend(doubts(&facts, view));
     }
@@ -227,9 +235,7 @@ fn is_registered(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) 
 fn reasons_of_absent(facts: &BrokerFacts, view: &ClusterView<'_>, replicas: u64) -> Vec<UnreadyReason> {
     let is_before_copy = view.image.zk_migration_state() == ZkMigrationState::PreMigration;
     let missing = replicas > 0 && (is_before_copy || facts.registered.is_none());
-    let missing = missing.then_some(UnreadyReason::Missing { replicas });
-    let principal = view.sessions.asks_in_vain(facts.id).map(str::to_owned);
-    missing.into_iter().chain(principal.map(|principal| UnreadyReason::MayNotRead { principal })).collect()
+    missing.then_some(UnreadyReason::Missing { replicas }).into_iter().collect()
 }
 
 /// What can't be determined about a broker in `/brokers/ids`.

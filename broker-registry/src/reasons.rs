@@ -65,8 +65,8 @@ pub enum UnreadyReason {
     },
     /// Its registration request was refused.
     Refused(RegistrationRefusal),
-    /// It fetches the metadata log as a principal that may not read it.
-    MayNotRead {
+    /// An unauthorized principal has used its id. This only ever stands beside another reason, which it may explain.
+    Unauthorized {
         /// The principal, as Kafka writes it: `User:name`.
         principal: String,
     },
@@ -120,10 +120,7 @@ impl fmt::Display for UnreadyReason {
                  broker.id.generation.enable=false"
             ),
             Self::Refused(refusal) => write!(f, "was refused registration with {}: it {refusal}", refusal.error()),
-            Self::MayNotRead { principal } => write!(
-                f,
-                "asks for the metadata log as {principal}, which may not act for the cluster: name it in the controllers' super.users"
-            ),
+            Self::Unauthorized { principal } => describe_unauthorized(f, principal),
             Self::Untold(why) => write!(f, "can't be served: {why}"),
             Self::NotProbed => f.write_str("has not been asked for its settings and its topic ids yet"),
             Self::Unreachable(why) => write!(f, "can't be reached by the controllers: {why}"),
@@ -156,11 +153,26 @@ pub enum BrokerWarning {
     },
     /// Another process with its id was refused registration.
     Refused(RegistrationRefusal),
+    /// It is not in `/brokers/ids` and has no session, and an unauthorized principal has used its id.
+    Unauthorized {
+        /// The principal, as Kafka writes it: `User:name`.
+        principal: String,
+    },
+}
+
+fn describe_unauthorized(f: &mut fmt::Formatter<'_>, principal: &str) -> fmt::Result {
+    write!(
+        f,
+        "or another client with its id authenticates as {}, which may not act for the cluster. Only if that is the \
+         brokers' own user, add it to the controllers' super.users",
+        principal.escape_debug()
+    )
 }
 
 impl fmt::Display for BrokerWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Unauthorized { principal } => describe_unauthorized(f, principal),
             Self::Waived(reason) => write!(f, "{reason} (ignored because of --unserved-brokers)"),
             Self::LeftOut(reason) => write!(f, "{reason} (ignored because of --without-broker)"),
             Self::PerhapsGeneratedId { reserved_max } => {
@@ -230,7 +242,7 @@ impl UnreadyReason {
             | Self::OldInterBrokerProtocol
             | Self::NoInterBrokerListener { .. }
             | Self::GeneratedId { .. }
-            | Self::MayNotRead { .. }
+            | Self::Unauthorized { .. }
             | Self::Untold(_)
             | Self::NotProbed
             | Self::Unreachable(_) => true,

@@ -8,7 +8,7 @@ use metadata_core::image::BrokerRegistration;
 
 use crate::departure::Departure;
 use crate::registration::{RegistrationRefusal, RegistrationRequest, ResponseError, check_registration};
-use crate::view::{Surroundings, is_of};
+use crate::view::Surroundings;
 
 /// A heartbeat (Kafka: `BrokerHeartbeatRequest`, API key 63).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,8 +64,8 @@ pub struct BrokerSessions {
     /// `None` for a session that has ended.
     sessions: BTreeMap<NodeId, Option<BrokerSession>>,
     refused: BTreeMap<NodeId, RefusedRequest>,
-    /// Principals of brokers that may not read the log but tried to.
-    may_not_read: BTreeMap<NodeId, String>,
+    /// For each broker, the last unauthorized principal that has used its id. Anybody can, so this never decides anything.
+    unauthorized: BTreeMap<NodeId, String>,
     /// Brokers for which another process has asked to be registered since their last heartbeat.
     challenged: BTreeSet<NodeId>,
 }
@@ -97,7 +97,7 @@ impl BrokerSessions {
         }
         self.challenged.remove(&id);
         self.refused.remove(&id);
-        self.may_not_read.remove(&id);
+        self.unauthorized.remove(&id);
         let same_process = |session: &&BrokerSession| session.request.incarnation_id == request.incarnation_id;
         let heartbeat = self.live(id).filter(same_process).and_then(|session| session.heartbeat);
         // A heartbeat of a registration that has been removed says nothing about the new one.
@@ -120,25 +120,17 @@ impl BrokerSessions {
         }
     }
 
-    /// Handles a registration request from `principal`, which is not authorized. It is kept for the report if its
-    /// listeners match the broker's entry in `/brokers/ids`, because any client can send requests under any id.
-    pub fn not_allowed(&mut self, request: RegistrationRequest, principal: String, around: Surroundings<'_>) {
-        if around.with(self).present(request.id).is_some_and(|presence| is_of(&request, presence)) {
-            self.refuse(request, RegistrationRefusal::NotAllowed { principal }, around);
-        }
-    }
-
-    /// Handles a fetch of the log by `principal`, which is not authorized. It is kept for the report if the broker is
-    /// known.
-    pub fn may_not_read(&mut self, id: NodeId, principal: String, around: Surroundings<'_>) {
+    /// Notes that `principal` has asked for the log or for a registration as broker `id`, and is not authorized. If the
+    /// broker is known, this is shown beside its other troubles, which it may explain. It changes nothing else.
+    pub fn note_unauthorized(&mut self, id: NodeId, principal: String, around: Surroundings<'_>) {
         if self.is_known(id, around) {
-            self.may_not_read.insert(id, principal);
+            self.unauthorized.insert(id, principal);
         }
     }
 
-    /// The principal as which the broker tries to read the log, if it may not and has no session.
-    pub fn asks_in_vain(&self, id: NodeId) -> Option<&str> {
-        self.may_not_read.get(&id).filter(|_| self.live(id).is_none()).map(String::as_str)
+    /// The last unauthorized principal that has used the broker's id, unless the broker has a session.
+    pub(crate) fn unauthorized(&self, id: NodeId) -> Option<&str> {
+        self.unauthorized.get(&id).filter(|_| self.live(id).is_none()).map(String::as_str)
     }
 
     /// Handles a heartbeat. A broker that this controller has not heard yet gets a session if the log has its

@@ -100,7 +100,7 @@ impl<'a> ClusterView<'a> {
 }
 
 /// Whether the request has the same listeners as this entry in `/brokers/ids`.
-pub(crate) fn is_of(request: &RegistrationRequest, presence: &BrokerPresence) -> bool {
+fn is_of(request: &RegistrationRequest, presence: &BrokerPresence) -> bool {
     request.listeners.iter().all(|(name, endpoint)| {
         presence.endpoints.get(name).is_some_and(|listener| {
             listener.host.as_deref() == Some(&endpoint.host) && listener.port == i32::from(endpoint.port)

@@ -894,8 +894,8 @@ async fn a_broker_that_may_not_read_the_log_is_named_with_whom_it_asks_as() {
     cluster.log.elect(CONTROLLER);
     reach(&handle, |status| status.reason.is_some()).await;
     // A broker that is otherwise unknown is not kept in the report.
-    handle.broker_may_not_read(NodeId(5), "User:mallory".to_owned());
-    handle.broker_may_not_read(NodeId(4), "User:ANONYMOUS".to_owned());
+    handle.note_unauthorized(NodeId(5), "User:mallory".to_owned());
+    handle.note_unauthorized(NodeId(4), "User:ANONYMOUS".to_owned());
     let says = |status: &migration::Status, text| status.reason.as_ref().is_some_and(|reason| reason.contains(text));
     let status = reach(&handle, |status| says(status, "User:ANONYMOUS")).await;
     assert!(says(&status, "super.users") && !says(&status, "mallory"), "{:?}", status.reason);

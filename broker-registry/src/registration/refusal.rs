@@ -18,14 +18,12 @@ pub enum ResponseError {
     BrokerIdNotRegistered,
     InconsistentClusterId,
     InvalidRegistration,
-    ClusterAuthorizationFailed,
 }
 
 impl ResponseError {
     /// Kafka's error code.
     pub fn code(self) -> i16 {
         match self {
-            Self::ClusterAuthorizationFailed => 31,
             Self::NotController => 41,
             Self::UnsupportedVersion => 35,
             Self::StaleBrokerEpoch => 77,
@@ -47,7 +45,6 @@ impl fmt::Display for ResponseError {
             Self::BrokerIdNotRegistered => "BROKER_ID_NOT_REGISTERED",
             Self::InconsistentClusterId => "INCONSISTENT_CLUSTER_ID",
             Self::InvalidRegistration => "INVALID_REGISTRATION",
-            Self::ClusterAuthorizationFailed => "CLUSTER_AUTHORIZATION_FAILED",
         })
     }
 }
@@ -129,11 +126,6 @@ pub enum RegistrationRefusal {
     LogOfAnotherAttempt,
     /// It comes in KRaft mode from ZooKeeper mode, or is new, and has not shown yet whether it has a metadata log.
     LogNotAskedFor,
-    /// The embedding controller does not allow it to act for the cluster.
-    NotAllowed {
-        /// The principal that it authenticates as, as Kafka writes it: `User:name`.
-        principal: String,
-    },
 }
 
 impl RegistrationRefusal {
@@ -158,7 +150,6 @@ impl RegistrationRefusal {
             | Self::DirectoryOf { .. }
             | Self::SeveralDirectories { .. } => ResponseError::InvalidRegistration,
             Self::OtherMetadataVersion { .. } | Self::UnsupportedFeature { .. } => ResponseError::UnsupportedVersion,
-            Self::NotAllowed { .. } => ResponseError::ClusterAuthorizationFailed,
         }
     }
 }
@@ -238,11 +229,6 @@ impl fmt::Display for RegistrationRefusal {
                     None => Ok(()),
                 }
             }
-            Self::NotAllowed { principal } => write!(
-                f,
-                "authenticates as {principal}, which may not act for the cluster: name it in the controllers' \
-                 super.users (before the copy the log has no access control entries that could allow it)"
-            ),
         }
     }
 }

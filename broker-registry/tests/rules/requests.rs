@@ -2,7 +2,6 @@
 
 use broker_registry::*;
 use metadata_core::id::*;
-use metadata_core::image::Endpoint;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use metadata_core::record::{FeatureLevelRecord, VersionedRecord, ZkMigrationState};
 
@@ -307,27 +306,44 @@ fn a_refusal_of_who_is_known_nowhere_is_not_kept() {
     assert_eq!(world.sessions, BrokerSessions::new(), "a stranger can use any number of ids");
 }
 
-/// Before the copy the log has no access control entries, so a broker that is not a super user can't be authorized, and
-/// must be reported.
+/// Anybody can use any id. But before the copy the log has no access control entries, so the caller may well be the broker.
 #[test]
-fn a_broker_that_may_not_register_is_reported_if_it_is_there() {
-    let mut world = World::new();
-    world.come(1, 5);
-    let not_allowed = |world: &mut World, request: RegistrationRequest| {
-        let World { image, watched, sessions, settings } = world;
-        let around = Surroundings { image, watched: watched.as_ref(), settings };
-        sessions.not_allowed(request, "User:kafka".into(), around);
-    };
-    let elsewhere = Endpoint { host: "elsewhere".into(), port: 9092, security_protocol: 0 };
-    let elsewhere = [("PLAINTEXT".to_owned(), elsewhere)].into();
-    not_allowed(&mut world, RegistrationRequest { listeners: elsewhere, ..zk_request(1, 1) });
-    not_allowed(&mut world, zk_request(2, 2));
-    assert_eq!(world.sessions.ids().count(), 0, "any client can send any id");
-    not_allowed(&mut world, zk_request(1, 1));
-    let [reason] = &world.kept_out(1)[..] else { panic!("{:?}", world.kept_out(1)) };
-    let text = reason.to_string();
-    let parts = ["CLUSTER_AUTHORIZATION_FAILED", "User:kafka", "super.users"];
-    assert!(parts.iter().all(|part| text.contains(part)), "{text}");
-    world.ask(zk_request(1, 1)).unwrap();
-    assert_eq!(world.kept_out(1), []);
+fn an_unauthorized_caller_is_shown_beside_a_brokers_troubles_and_causes_none() {
+    type Setup = fn(&mut World);
+    let setups: [(&str, Setup); 4] = [
+        ("it is unknown", |_| {}),
+        ("it is in ZooKeeper", |world| world.come(1, 5)),
+        ("it has asked for its registration", |world| {
+            world.come(1, 5);
+            world.ask(zk_request(1, 1)).unwrap();
+        }),
+        ("it has left", |world| {
+            world.come(1, 5);
+            world.settle();
+            world.go(1);
+        }),
+    ];
+    let mut shown = 0;
+    for register_by in [RegisterBy::Presence, RegisterBy::Request] {
+        for (what, setup) in setups {
+            let [quiet, attacked] = [false, true].map(|is_attacked| {
+                let mut world = World::new();
+                world.settings.register_by = register_by;
+                setup(&mut world);
+                world.settle();
+                if is_attacked {
+                    let World { image, watched, sessions, settings } = &mut world;
+                    let around = Surroundings { image, watched: watched.as_ref(), settings };
+                    sessions.note_unauthorized(NodeId(1), "User:mallory".into(), around);
+                }
+                world.settle();
+                let unready = assess(&world.view(), &[].into(), Service::Served).brokers.into_iter();
+                (world.image.position(), unready.flat_map(|it| it.unready).collect::<Vec<_>>())
+            });
+            let hint = (!quiet.1.is_empty()).then(|| UnreadyReason::Unauthorized { principal: "User:mallory".into() });
+            shown += usize::from(hint.is_some());
+            assert_eq!(attacked, (quiet.0, quiet.1.into_iter().chain(hint).collect()), "{register_by:?}: {what}");
+        }
+    }
+    assert!(shown > 0);
 }

@@ -26,7 +26,6 @@ use crate::convert::{from_kafka, node, topic_name};
 use crate::decide::shut_down::{led_by, shut_down};
 use crate::decide::unregister::unregister;
 use crate::error::KafkaError;
-use crate::principal::Principal;
 use crate::write::MetadataWriter;
 
 /// A registration is in the log within this time, or the broker retries.
@@ -89,19 +88,6 @@ impl Lifecycle {
             image.cluster().broker(id).filter(|it| it.incarnation_id == incarnation_id).map(|it| it.epoch)
         };
         self.seen(REGISTERED_WITHIN, found).await.map_err(KafkaError::code)
-    }
-
-    /// Adds to the report that this broker is not authorized to register. Otherwise the migration would wait for it
-    /// without a visible reason.
-    pub(super) fn not_allowed(&self, request: &BrokerRegistrationRequest, principal: &Principal) {
-        if let Ok(request) = asked(request) {
-            self.migration.broker_is_not_allowed(request, principal.to_string());
-        }
-    }
-
-    /// Adds to the report that this broker is not authorized to read the log, which it must do before it registers.
-    pub(super) fn may_not_read(&self, id: NodeId, principal: &Principal) {
-        self.migration.broker_may_not_read(id, principal.to_string());
     }
 
     /// Waits until `look` finds something in the image, while this controller leads.

@@ -343,20 +343,17 @@ impl BrokerService {
 
     /// The error for a caller that lacks this permission on the cluster, after adding it to the report.
     fn not_allowed(&self, caller: &Caller, request: &Request, version: i16) -> KafkaError {
-        let reader = match request {
-            Request::BrokerRegistration(it) => {
-                self.lifecycle.not_allowed(it, &caller.principal);
-                None
-            }
-            Request::Fetch(it) => Some(observer::replica_of(it, version)),
-            Request::FetchSnapshot(it) => Some(node(it.replica_id)),
-            _ => None,
+        let (id, reads_log) = match request {
+            Request::BrokerRegistration(it) => (node(it.broker_id), false),
+            Request::Fetch(it) => (observer::replica_of(it, version), true),
+            Request::FetchSnapshot(it) => (node(it.replica_id), true),
+            _ => return KafkaError::ClusterAuthorizationFailed,
         };
-        let Some(id) = reader else { return KafkaError::ClusterAuthorizationFailed };
-        self.lifecycle.may_not_read(id, &caller.principal);
+        // Otherwise the migration would wait for a broker with the wrong user without a visible reason.
+        self.migration.note_unauthorized(id, caller.principal.to_string());
         // At CLUSTER_AUTHORIZATION_FAILED, Kafka's Raft client ends its process, and with it the broker; at this error
         // it waits and retries (`KafkaRaftClient.handleTopLevelError`).
-        KafkaError::BrokerNotAvailable
+        if reads_log { KafkaError::BrokerNotAvailable } else { KafkaError::ClusterAuthorizationFailed }
     }
 
     /// Answers a forwarded request. If this controller does not lead, the broker learns it from the envelope, and asks

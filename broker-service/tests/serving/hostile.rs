@@ -1,8 +1,9 @@
 //! A client that breaks a rule gets Kafka's error code or is disconnected, without affecting the others.
 
-use broker_service::wire::ListenerLimits;
+use broker_service::wire::{APIS, ListenerLimits};
 use kafka_protocol::messages::{
-    AllocateProducerIdsRequest, ApiVersionsRequest, BrokerId, BrokerRegistrationRequest, FetchRequest, ProduceRequest,
+    AllocateProducerIdsRequest, ApiKey, ApiVersionsRequest, BrokerId, BrokerRegistrationRequest, FetchRequest,
+    ProduceRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 use metadata_core::log::MetadataLog as _;
@@ -10,6 +11,7 @@ use tokio::io::AsyncWriteExt as _;
 
 use crate::brokers::{fetch, joined, registration};
 use crate::client::Client;
+use crate::logins::{guarded, logged_in};
 use crate::served::Served;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -108,4 +110,30 @@ async fn a_flood_of_strangers_is_bounded_and_keeps_no_broker_out() {
     assert!(flood[1].is_closed().await);
     let allocate = AllocateProducerIdsRequest::default().with_broker_id(BrokerId(1)).with_broker_epoch(epoch);
     assert_eq!(broker.ask(&allocate, 0).await.error_code, 0);
+}
+
+/// A request that is added to [`APIS`] is covered as soon as it has samples.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_request_of_a_user_without_rights_reaches_the_log() {
+    let served = guarded().await;
+    // Its session would expire meanwhile, so it stays fenced.
+    assert_eq!(logged_in(&served, "broker").await.ask(&registration(1, 1), 4).await.error_code, 0);
+    let before = served.log.image().position();
+    for api in APIS {
+        let name = format!("{}RequestData\t", api.name);
+        let lines = include_str!("../../testdata/golden-rpcs.tsv").lines();
+        let samples = lines.filter_map(|line| line.strip_prefix(&name)?.split_once('\t'));
+        let samples = samples.map(|(version, hex)| (version.parse::<i16>().unwrap(), hex));
+        let mut answered = 0;
+        for (version, hex) in samples.filter(|(version, _)| (api.min..=api.max).contains(version)) {
+            let mut frame = [api.key.to_be_bytes(), version.to_be_bytes(), [0, 0], [0, 7], [0, 0]].concat();
+            frame.extend((ApiKey::try_from(api.key).unwrap().request_header_version(version) > 1).then_some(0));
+            frame.extend((0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()));
+            let mut mallory = logged_in(&served, "mallory").await;
+            mallory.raw(&frame).await;
+            answered += usize::from(mallory.frame().await.is_some());
+        }
+        assert!(answered > 0, "no sample of {} was answered", api.name);
+        assert_eq!(served.log.image().position(), before, "{}", api.name);
+    }
 }

@@ -237,16 +237,10 @@ impl MigrationHandle {
             .unwrap_or(Err(RegistrationRefusal::NotTheController))
     }
 
-    /// A broker asks to be registered as `principal` (`User:name`), which the embedding controller does not allow. This
-    /// is added to the report.
-    pub fn broker_is_not_allowed(&self, request: RegistrationRequest, principal: String) {
-        self.on_sessions(|sessions, around| sessions.not_allowed(request, principal, around));
-    }
-
-    /// A broker asks for the log as `principal` (`User:name`), which the embedding controller does not allow. This is
-    /// added to the report.
-    pub fn broker_may_not_read(&self, id: NodeId, principal: String) {
-        self.on_sessions(|sessions, around| sessions.may_not_read(id, principal, around));
+    /// A client asks for the log or for a registration as broker `id`, and the embedding controller does not allow that to
+    /// `principal` (`User:name`). This is added to the report, and decides nothing.
+    pub fn note_unauthorized(&self, id: NodeId, principal: String) {
+        self.on_sessions(|sessions, around| sessions.note_unauthorized(id, principal, around));
     }
 
     /// A broker sends a heartbeat. Returns how far its shutdown is, if it wants to shut down.
