@@ -110,8 +110,8 @@ impl Authorizer {
                 && (*entry.host == *host || &*entry.host == WILDCARD)
         };
         let (mut found, mut allowed) = (false, false);
-        for pattern in patterns(action) {
-            for (_, entry) in acls.about(&pattern) {
+        for pattern in matching_patterns(acls, action) {
+            for (_, entry) in acls.about(pattern) {
                 found = true;
                 let Some(operation) = Operation::from_code(entry.operation) else { continue };
                 match PermissionType::from_code(entry.permission_type) {
@@ -138,19 +138,20 @@ fn as_java_writes(address: IpAddr) -> String {
     }
 }
 
-/// Every pattern that matches the name.
-fn patterns(action: &Action<'_>) -> impl Iterator<Item = ResourcePattern> {
-    let pattern = |name: &str, pattern_type: PatternType| ResourcePattern {
-        resource_type: action.resource_type.code(),
-        name: name.into(),
-        pattern_type: pattern_type.code(),
-    };
-    let name = action.name;
+/// Every pattern that has entries and matches the name.
+fn matching_patterns<'a>(acls: &'a AclsImage, action: &Action<'_>) -> Vec<&'a ResourcePattern> {
+    let (resource_type, name) = (action.resource_type.code(), action.name);
+    let is_literal =
+        |it: &ResourcePattern, name: &str| it.pattern_type == PatternType::Literal.code() && *it.name == *name;
+    let is_prefix = |it: &ResourcePattern| it.pattern_type == PatternType::Prefixed.code() && !it.name.is_empty();
+    let mut patterns = acls.patterns_at_start_of(resource_type, name);
+    patterns.retain(|it| is_prefix(it) || is_literal(it, name));
     // In a request, the wildcard is a name like any other.
-    let wildcard = (name != WILDCARD).then_some(WILDCARD);
-    let literal = [Some(name), wildcard].into_iter().flatten().map(move |name| pattern(name, PatternType::Literal));
-    let ends = name.char_indices().map(|(at, c)| at + c.len_utf8());
-    literal.chain(ends.filter_map(move |end| Some(pattern(name.get(..end)?, PatternType::Prefixed))))
+    if name != WILDCARD {
+        let wildcards = acls.patterns_at_start_of(resource_type, WILDCARD);
+        patterns.extend(wildcards.into_iter().filter(|it| is_literal(it, WILDCARD)));
+    }
+    patterns
 }
 
 fn is_denied_by(wanted: Operation, denied: Operation) -> bool {

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -291,6 +292,26 @@ impl AclsImage {
             .into_iter()
             .flat_map(|ids| ids.iter())
             .filter_map(|id| self.entries.get(id).map(|entry| (*id, entry)))
+    }
+
+    /// The patterns of a resource type whose names `name` begins with, the longest first, whatever their pattern types.
+    ///
+    /// The time is linear in the length of `name`, which a client chooses before it is authorized: each step goes to the
+    /// preceding pattern, and from there to the prefix that both share (as Kafka's `StandardAuthorizerData.checkSection`).
+    pub fn patterns_at_start_of(&self, resource_type: i8, name: &str) -> Vec<&ResourcePattern> {
+        let last_with = |name: &str| ResourcePattern { resource_type, name: name.into(), pattern_type: i8::MAX };
+        let (mut found, mut end) = (Vec::new(), Bound::Included(last_with(name)));
+        loop {
+            let preceding = self.by_pattern.range((Bound::Unbounded, end)).next_back().map(|(pattern, _)| pattern);
+            let Some(pattern) = preceding.filter(|it| it.resource_type == resource_type) else { return found };
+            end = if name.starts_with(&*pattern.name) {
+                found.push(pattern);
+                Bound::Excluded(pattern.clone())
+            } else {
+                let shared = name.chars().zip(pattern.name.chars()).take_while(|(one, other)| one == other);
+                Bound::Included(last_with(&shared.map(|(one, _)| one).collect::<String>()))
+            };
+        }
     }
 
     /// The pattern map, for a cheap difference between two images, because they share what is equal. (Ids are

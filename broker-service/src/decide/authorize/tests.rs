@@ -109,3 +109,24 @@ fn whoever_is_denied_to_everybody_is_denied_to_those_too_who_are_not_users() {
         assert_eq!(Authorizer::default().allows(with(rules).acls(), &service, host, &read), may);
     }
 }
+
+proptest::proptest! {
+    #[test]
+    fn the_patterns_that_are_found_are_those_that_match(
+        named in proptest::collection::vec(("[aä*]{1,4}", proptest::bool::ANY), 0..24),
+        topic in "[aä*]{0,5}",
+    ) {
+        let kind = |is_prefix| if is_prefix { PatternType::Prefixed } else { PatternType::Literal };
+        let rules = named.iter().map(|(name, it)| (PermissionType::Allow, ANY_USER, "*", Operation::Read, kind(*it), &**name));
+        let image = with(&rules.collect::<Vec<_>>());
+        let matches = |it: &&ResourcePattern| match PatternType::from_code(it.pattern_type) {
+            Some(PatternType::Prefixed) => topic.starts_with(&*it.name),
+            _ => [&*topic, WILDCARD].contains(&&*it.name),
+        };
+        let mut found = matching_patterns(image.acls(), &Action::on_topic(Operation::Read, &topic));
+        found.sort();
+        assert_eq!(found, image.acls().patterns().filter(matches).collect::<Vec<_>>());
+        let on_cluster = Action { name: &topic, ..Action::on_cluster(Operation::Read) };
+        assert!(matching_patterns(image.acls(), &on_cluster).is_empty());
+    }
+}
