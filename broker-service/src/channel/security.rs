@@ -1,5 +1,5 @@
 //! Security of connections to brokers: each broker's listener determines the protocol, and this module has the
-//! credentials for it.
+//! credentials for it. Whoever can write to ZooKeeper can register a listener, so it must not lower their protection.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -57,6 +57,8 @@ pub struct ChannelSecurity {
     #[cfg(feature = "tls")]
     unnamed_tls: Option<BrokerTls>,
     sasl: Option<Login>,
+    /// Whether `sasl` may only be used over TLS.
+    logs_in_only_over_tls: bool,
     /// `None` for TCP.
     network: Option<Arc<dyn Network>>,
 }
@@ -89,6 +91,12 @@ impl ChannelSecurity {
         Err(crate::not_compiled_in("TLS towards brokers"))
     }
 
+    /// Refuses to log in at a listener without TLS, whatever a broker's registration says.
+    #[must_use]
+    pub fn logging_in_only_over_tls(self) -> Self {
+        Self { logs_in_only_over_tls: true, ..self }
+    }
+
     /// With a user, for listeners of the security protocols SASL_PLAINTEXT and SASL_SSL.
     #[must_use]
     pub fn with_sasl(mut self, credentials: SaslCredentials) -> Self {
@@ -117,11 +125,16 @@ impl ChannelSecurity {
     /// The credentials that `endpoint` requires.
     ///
     /// # Errors
-    /// The credential that is missing.
-    pub(super) fn towards<'a>(&'a self, endpoint: &'a Endpoint) -> std::result::Result<ConnectionSecurity<'a>, String> {
+    /// The credential that is missing, or that may not be sent there.
+    pub(crate) fn towards<'a>(&'a self, endpoint: &'a Endpoint) -> std::result::Result<ConnectionSecurity<'a>, String> {
         let (encrypted, protocol) = self.encrypted_towards(endpoint, true)?;
         match (protocol.sasl, &self.sasl) {
             (true, None) => Err(lacks(protocol, "no user is configured")),
+            (true, Some(_)) if self.logs_in_only_over_tls && !protocol.tls => Err(lacks(
+                protocol,
+                "credentials are only sent over TLS. Find out who has registered that listener; if it is meant to be \
+                 unencrypted, set security.protocol=SASL_PLAINTEXT in the file of --broker-client-config",
+            )),
             (wanted, sasl) => Ok(ConnectionSecurity { sasl: sasl.as_ref().filter(|_| wanted), ..encrypted }),
         }
     }
@@ -173,7 +186,7 @@ impl ChannelSecurity {
 }
 
 /// The credentials for one broker.
-pub(super) struct ConnectionSecurity<'a> {
+pub(crate) struct ConnectionSecurity<'a> {
     network: Arc<dyn Network>,
     endpoint: &'a Endpoint,
     #[cfg(feature = "tls")]

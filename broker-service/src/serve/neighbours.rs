@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::{Endpoint, MetadataImage};
 use metadata_core::log::MetadataLog;
 use migration::propagate::deputies;
 
@@ -37,10 +37,18 @@ impl RegisteredBrokers {
         Self { log, listener, own, security, turn: AtomicUsize::new(0) }
     }
 
+    /// The brokers whose listener has the protocol of this controller's own. Anybody who can write to ZooKeeper can register
+    /// another, and clients' passwords must not leave with less protection than they came with.
+    fn candidates<'a>(&self, image: &'a MetadataImage) -> Vec<(NodeId, &'a Endpoint)> {
+        let mut brokers = deputies(image, &self.listener);
+        brokers.retain(|(_, endpoint)| endpoint.security_protocol == self.own.1.security_protocol);
+        brokers
+    }
+
     /// An unfenced broker, and its address.
     fn one(&self) -> Option<(NodeId, Endpoint)> {
         let image = self.log.image();
-        let best = deputies(&image, &self.listener);
+        let best = self.candidates(&image);
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         best.get(turn.checked_rem(best.len())?).map(|(id, endpoint)| (*id, (*endpoint).clone()))
     }
@@ -63,7 +71,7 @@ impl Neighbours for RegisteredBrokers {
 
     fn has_better(&self, than: NodeId) -> bool {
         let image = self.log.image();
-        let best = deputies(&image, &self.listener);
+        let best = self.candidates(&image);
         !best.is_empty() && best.iter().all(|(id, _)| *id != than)
     }
 

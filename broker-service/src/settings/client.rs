@@ -1,5 +1,5 @@
 //! The file of `--broker-client-config`: the settings of a Kafka client that matter for connections to brokers in
-//! ZooKeeper mode. The broker's listener determines which of them a connection uses.
+//! ZooKeeper mode. The broker's listener determines which of them a connection uses, but it can't switch off TLS for a login.
 
 use std::path::{Path, PathBuf};
 
@@ -79,6 +79,7 @@ pub fn among_controllers(file: &Properties) -> Result<(SecurityProtocol, Channel
 struct Settings {
     sasl: Option<Login>,
     tls: Option<BrokerFiles>,
+    logs_in_only_over_tls: bool,
 }
 
 /// The settings for SASL.
@@ -98,7 +99,14 @@ impl Settings {
             }
         }
         let keys = Keys(properties);
-        Ok(Self { sasl: sasl(&keys)?, tls: tls(&keys)? })
+        let (sasl, tls) = (sasl(&keys)?, tls(&keys)?);
+        let protocol = keys.text("security.protocol")?.map(str::parse::<SecurityProtocol>);
+        // The value is not shown: see `Keys`.
+        let protocol =
+            protocol.transpose().map_err(|_| "security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")?;
+        let logs_in_only_over_tls =
+            protocol.map_or(tls.is_some(), |protocol| protocol.tls || !protocol.sasl && tls.is_some());
+        Ok(Self { sasl, tls, logs_in_only_over_tls })
     }
 
     /// Reads the files that the settings name.
@@ -107,6 +115,7 @@ impl Settings {
             Some(files) => ChannelSecurity::default().with_tls(&files).map_err(|error| error.to_string())?,
             None => ChannelSecurity::default(),
         };
+        let security = if self.logs_in_only_over_tls { security.logging_in_only_over_tls() } else { security };
         Ok(match self.sasl {
             Some(Login::Password(credentials)) => security.with_sasl(credentials),
             Some(Login::Kerberos { login, service }) => security.with_kerberos(&login, &service)?,
@@ -269,19 +278,36 @@ mod tests {
         let own = PathBuf::from("/own.pem");
         let identity = Some(IdentityFiles { certificate: own.clone(), key: own });
         let tls = BrokerFiles { authorities: "/ca.pem".into(), identity, verify_host: false };
-        assert_eq!(read, Settings { sasl: Some(Login::Password(sasl)), tls: Some(tls) });
+        assert_eq!(read, Settings { sasl: Some(Login::Password(sasl)), tls: Some(tls), logs_in_only_over_tls: true });
         assert!(!format!("{read:?}").contains("hunter2"));
 
         let plain = settings(&format!("sasl.mechanism=PLAIN\n{PLAIN}")).unwrap();
         assert!(
-            matches!(plain, Settings { sasl: Some(Login::Password(it)), tls: None } if it.mechanism == SaslMechanism::Plain)
+            matches!(plain, Settings { sasl: Some(Login::Password(it)), tls: None, .. } if it.mechanism == SaslMechanism::Plain)
         );
         let kerberos = settings(&format!("{KERBEROS}{SERVICE_NAME}=kafka")).unwrap();
         let login = KeytabLogin { principal: "a@B".into(), keytab: "/k".into(), krb5_conf: None };
         assert_eq!(kerberos.sasl, Some(Login::Kerberos { login, service: "kafka".into() }));
         let tls = settings("ssl.truststore.type=PEM\nssl.truststore.location=/ca.pem").unwrap();
         assert!(tls.sasl.is_none() && tls.tls.unwrap().verify_host);
-        assert_eq!(settings("security.protocol=PLAINTEXT"), Ok(Settings { sasl: None, tls: None }));
+    }
+
+    #[test]
+    fn a_login_needs_tls_unless_the_file_has_none_or_says_otherwise() {
+        const AUTHORITIES: &str = "ssl.truststore.type=PEM\nssl.truststore.location=/ca.pem\n";
+        for (protocol, authorities, needs_tls) in [
+            ("", "", false),
+            ("", AUTHORITIES, true),
+            ("SASL_SSL", "", true),
+            ("sasl_ssl", AUTHORITIES, true),
+            ("PLAINTEXT", AUTHORITIES, true),
+            ("SASL_PLAINTEXT", AUTHORITIES, false),
+        ] {
+            let read = settings(&format!("security.protocol={protocol}\nsasl.mechanism=PLAIN\n{PLAIN}\n{authorities}"));
+            let security = Settings { tls: None, ..read.unwrap() }.security().unwrap();
+            let unencrypted = metadata_core::image::Endpoint { host: "b".into(), port: 1, security_protocol: 2 };
+            assert_eq!(security.towards(&unencrypted).is_err(), needs_tls, "{protocol} {authorities}");
+        }
     }
 
     #[test]
@@ -303,6 +329,7 @@ mod tests {
             (unnamed, &["username is missing"]),
             (&token, &["delegation tokens"]),
             ("sasl.mechanism=PLAIN\nsasl.jaas.config=${file:/a:b}", &["sasl.jaas.config", "config provider"]),
+            ("security.protocol=hunter2", &["security.protocol must be"]),
             ("sasl.login.class=x", &["sasl.login.class is not supported"]),
             ("ssl.truststore.location=/ca.jks", &["ssl.truststore.type is not PEM", "keytool"]),
             ("ssl.truststore.type=PKCS12\nssl.truststore.location=/ca.p12", &["ssl.truststore.type", "openssl pkcs12"]),
