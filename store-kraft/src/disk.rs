@@ -4,9 +4,9 @@
 //! To be durable on a POSIX file system, a file's data needs `fdatasync`, and a created, renamed or removed name needs
 //! an `fsync` of its directory. All calls block, so they must not run on a worker of the async runtime.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt as _, FileExt, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -14,6 +14,15 @@ use metadata_core::error::{Error, ErrorKind};
 
 #[cfg(test)]
 use crate::power_failure::{Journal, Operation};
+
+/// Only the owner has access to what is created, because logs and snapshots hold credentials.
+pub(crate) const PRIVATE_FILE: u32 = 0o600;
+const PRIVATE_DIRECTORY: u32 = 0o700;
+
+/// Creates a directory whose content need not be durable, unless it exists.
+pub(crate) fn create_private_dir(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(PRIVATE_DIRECTORY).create(path)
+}
 
 /// A failed operation on a file.
 #[derive(Debug, thiserror::Error)]
@@ -115,7 +124,8 @@ impl Disk {
 
     /// Creates an empty file, or truncates an existing one. Its name is durable after [`Self::sync_dir`].
     pub(crate) fn create(&self, path: &Path) -> DiskResult<DiskFile> {
-        let options = OpenOptions::new().read(true).write(true).create(true).truncate(true).to_owned();
+        let options =
+            OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(PRIVATE_FILE).to_owned();
         let file = self.open_with(&options, "create", path)?;
         #[cfg(test)]
         self.note(|| Operation::Create(path.to_owned()));
@@ -192,7 +202,7 @@ impl Disk {
         if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
             self.create_dir(parent)?;
         }
-        match fs::create_dir(path) {
+        match DirBuilder::new().mode(PRIVATE_DIRECTORY).create(path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.is_dir() => Ok(()),
             other => other.during("create the directory", path),
         }?;

@@ -1,8 +1,8 @@
 //! The data directory: created on first use, and refused if it belongs to another cluster.
 
-use std::fs::DirBuilder;
+use std::fs::{self, DirBuilder, Permissions};
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use metadata_core::error::ErrorKind;
@@ -16,6 +16,9 @@ use crate::rollback::seal::Seal;
 
 /// The name of Kafka's lock file.
 const LOCK: &str = ".lock";
+
+/// The mode of a data directory, because the log holds credentials.
+const PRIVATE: u32 = 0o700;
 
 /// A formatted data directory of one controller of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -105,11 +108,12 @@ impl DataDir {
         metadata_version: MetadataVersion,
     ) -> Result<Self, Failure> {
         if let Some(found) = Self::read(path)? {
-            return found.expect(node_id, cluster_id);
+            let found = found.expect(node_id, cluster_id)?;
+            return make_private(path).map(|()| found);
         }
         refuse_foreign_content(path)?;
-        // Private, because the log holds credentials.
-        DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(|error| unusable(path, &error))?;
+        DirBuilder::new().recursive(true).mode(PRIVATE).create(path).map_err(|error| unusable(path, &error))?;
+        make_private(path)?;
         KraftLog::format(path, node_id, cluster_id, metadata_version).map_err(|error| {
             who_holds(path)
                 .unwrap_or_else(|| Failure::from(error).while_doing(format!("can't format {}", path.display())))
@@ -174,6 +178,19 @@ pub fn who_holds(path: &Path) -> Option<Failure> {
     Some(held)
 }
 
+/// Takes the group's and others' access away from a directory that somebody else has created, or has opened up since.
+fn make_private(path: &Path) -> Result<(), Failure> {
+    let mode = fs::metadata(path).map_err(|error| unusable(path, &error))?.permissions().mode();
+    if mode & 0o077 == 0 {
+        return Ok(());
+    }
+    fs::set_permissions(path, Permissions::from_mode(PRIVATE)).map_err(|error| {
+        Failure::failed(format!("other users have access to {}, and the log holds credentials", path.display()))
+            .because(&error)
+            .next("make this user its owner, or name a new folder below it as the data directory")
+    })
+}
+
 fn unusable(path: &Path, error: &io::Error) -> Failure {
     Failure::failed(format!("{} can't be used as a data directory", path.display()))
         .because(error)
@@ -201,9 +218,6 @@ pub fn not_running(data_dir: &Path) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-    use std::os::unix::fs::PermissionsExt as _;
-
     use super::*;
 
     const VERSION: MetadataVersion = MetadataVersion::V3_9_IV0;
@@ -218,6 +232,19 @@ mod tests {
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o700);
         let found = DataDir::prepare(&path, NodeId(3000), "ours", VERSION).unwrap();
         assert_eq!(found, DataDir { is_new: false, ..made });
+    }
+
+    #[test]
+    fn a_directory_is_private_however_it_came_to_be() {
+        let outer = tempfile::tempdir().unwrap();
+        let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+        for _new_and_then_formatted in 0..2 {
+            fs::set_permissions(&outer, Permissions::from_mode(0o755)).unwrap();
+            DataDir::prepare(outer.path(), NodeId(3000), "ours", VERSION).unwrap();
+            assert_eq!(mode(outer.path()), 0o700);
+        }
+        let log = outer.path().join("__cluster_metadata-0");
+        assert_eq!((mode(&log), mode(&outer.path().join("meta.properties"))), (0o700, 0o600));
     }
 
     #[test]

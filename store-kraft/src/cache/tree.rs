@@ -47,6 +47,8 @@ fn text(error: impl std::fmt::Display) -> String {
 
 impl Trees {
     pub(super) fn open(dir: &Path) -> Result<Self, String> {
+        // sled would create it with the umask, and its files can't be given a mode.
+        crate::disk::create_private_dir(dir).map_err(text)?;
         // Without its timer, sled writes only when it is told to.
         let config = sled::Config::new().path(dir).cache_capacity(SLED_CACHE_BYTES).flush_every_ms(None);
         Ok(Self { database: config.open().map_err(text)? })

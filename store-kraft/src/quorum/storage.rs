@@ -2,6 +2,7 @@
 //! that is in the snapshot's id and the sidecar.
 
 use std::fs::File;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ use super::apply::SnapshotBase;
 use super::machine::Machine;
 use super::proposal::{Applied, StoredPosition};
 use super::types::{Entry, LogId, RaftTypes, SnapshotMeta, StorageError, StoredMembership};
+use crate::disk::PRIVATE_FILE;
 use crate::log::SnapshotId;
 use crate::log::snapshot::{SnapshotReader, write_snapshot};
 use crate::sidecar::{Base, StoredSnapshot};
@@ -186,7 +188,8 @@ fn adopt(machine: &Machine, mut received: File, id: SnapshotId) -> Result<Metada
     received.seek(SeekFrom::Start(0)).map_err(text)?;
     let part = machine.layout.partition().join(format!("{}.part", id.file_name()));
     let mut copied = || {
-        let mut file = File::create(&part).map_err(text)?;
+        let mut file =
+            File::options().write(true).create(true).truncate(true).mode(PRIVATE_FILE).open(&part).map_err(text)?;
         std::io::copy(&mut received, &mut file).and_then(|_| file.sync_all()).map_err(text)?;
         let image = SnapshotReader::open(&part).and_then(|reader| reader.load(id.position())).map_err(text)?;
         machine.disk.rename(&part, &target).map_err(text)?;
