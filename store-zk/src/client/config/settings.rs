@@ -321,18 +321,30 @@ fn password_encoder(keys: &Keys<'_>) -> Result<Option<PasswordEncoderSettings>, 
     Ok(Some(PasswordEncoderSettings { secret: current, old_secret, encoding }))
 }
 
+/// A line that lacks its `=` is all key, so whatever follows the name of a secret is left out.
+fn describe_unknown(key: &str) -> String {
+    let secrets = [".secret", ".password", ".jaas.config"];
+    let end = secrets.iter().filter_map(|name| Some(key.find(name)? + name.len())).min();
+    match end.filter(|end| *end < key.len()).and_then(|end| key.get(..end)) {
+        Some(name) => {
+            format!("a key that begins with {name} is not known, and has no effect: does its line lack the `=`?")
+        }
+        None => format!("{key} is not a known key: it has no effect"),
+    }
+}
+
 fn notes(keys: &Keys<'_>) -> Result<Vec<String>, ConfigError> {
     let mut notes = Vec::new();
     for key in keys.0.keys().filter(|key| key.starts_with("zookeeper.") && !KNOWN_KEYS.contains(key)) {
         match IGNORED_KEYS.iter().find(|(ignored, _)| *ignored == key) {
             Some((_, reason)) => notes.push(format!("{key} has no effect: {reason}")),
-            None => notes.push(format!("{key} is not a known key: it has no effect")),
+            None => notes.push(describe_unknown(key)),
         }
     }
     let secret = keys.text(ENCODER_SECRET)?.is_some();
     for key in keys.0.keys().filter(|key| key.starts_with("password.encoder.") && *key != ENCODER_SECRET) {
         if !ENCODER_KEYS.contains(&key) {
-            notes.push(format!("{key} is not a known key: it has no effect"));
+            notes.push(describe_unknown(key));
         } else if !secret {
             notes.push(format!("{key} has no effect: {ENCODER_SECRET} is not set"));
         }
@@ -474,6 +486,14 @@ mod tests {
             for part in parts {
                 assert!(error.contains(part), "{text}\n{error}");
             }
+        }
+    }
+
+    #[test]
+    fn a_secret_whose_line_lacks_its_separator_is_not_shown() {
+        for key in ["password.encoder.secret", "password.encoder.old.secret", "zookeeper.ssl.keystore.password"] {
+            let notes = settings(&format!("zookeeper.connect=zk\n{key}hunter2")).unwrap().notes.join("\n");
+            assert!(notes.contains(key) && !notes.contains("hunter2"), "{notes}");
         }
     }
 
