@@ -96,11 +96,11 @@ impl AnswerPair {
     }
 
     pub(super) fn effect(&self, request: &Request) -> Effect {
+        let is_unknown =
+            |answer: &String| answer == CONNECTION_DROPPED || answer == TIMED_OUT && request.changes_partitions();
         match self.last.each_ref().map(|answer| answer.starts_with("OK")) {
             [true, true] => Effect::InBoth,
-            [false, false] if !(request.changes_partitions() && self.last.iter().any(|it| it == TIMED_OUT)) => {
-                Effect::InNeither
-            }
+            [false, false] if !self.last.iter().any(is_unknown) => Effect::InNeither,
             _ => Effect::Unequal,
         }
     }
@@ -123,6 +123,7 @@ mod tests {
             (&other, [TIMED_OUT, "OK"], TIMED_OUT, true, &[], Effect::Unequal),
             (&other, [TIMED_OUT, TIMED_OUT], "", false, &[], Effect::InNeither),
             (&creation, [TIMED_OUT, TIMED_OUT], "", true, &[], Effect::Unequal),
+            (&creation, ["INVALID_REQUEST", CONNECTION_DROPPED], "", true, &["answer"], Effect::Unequal),
             (&creation, [TIMED_OUT, "OK"], "", true, &["answer"], Effect::Unequal),
             (&creation, ["OK", "NOT_CONTROLLER"], "OK", false, &["first answer"], Effect::InBoth),
             (&creation, [TIMED_OUT, "NOT_CONTROLLER"], TIMED_OUT, true, &[], Effect::Unequal),

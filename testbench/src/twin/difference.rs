@@ -41,6 +41,15 @@ impl Difference {
         self.question.split_once(": ").map_or(&self.question, |(subject, _)| subject)
     }
 
+    /// Whether it follows from a difference in one of these subjects. Topics inherit the dynamic configs of brokers.
+    pub(super) fn follows_from(&self, subjects: &BTreeSet<String>) -> bool {
+        let is_from_brokers = |answer: &String| {
+            answer.ends_with(" from DYNAMIC_DEFAULT_BROKER_CONFIG") || answer.ends_with(" from DYNAMIC_BROKER_CONFIG")
+        };
+        let is_inherited = [&self.reference, &self.migrated].into_iter().any(is_from_brokers);
+        subjects.contains(self.subject()) || is_inherited && subjects.contains("brokers")
+    }
+
     /// The question without its subject.
     pub(super) fn about(&self) -> &str {
         self.question.split_once(": ").map_or("", |(_, about)| about)
@@ -67,5 +76,19 @@ mod tests {
         let found = Difference::all_between("Java", [&reference, &migrated]);
         let found: Vec<_> = found.iter().map(|it| (it.subject(), &*it.reference, &*it.migrated)).collect();
         assert_eq!(found, [("b", "1", "2"), ("c", "1", ABSENT), ("d", ABSENT, "2")]);
+    }
+
+    #[test]
+    fn a_topics_config_follows_from_the_brokers_only_if_it_is_inherited_from_them() {
+        for (migrated, diverged, follows) in [
+            ("2 from DYNAMIC_DEFAULT_BROKER_CONFIG", "brokers", true),
+            ("2 from DYNAMIC_DEFAULT_BROKER_CONFIG", "topic other", false),
+            ("2 from DYNAMIC_TOPIC_CONFIG", "brokers", false),
+            ("2 from DYNAMIC_TOPIC_CONFIG", "topic t", true),
+        ] {
+            let difference =
+                Difference::between("Java", "topic t: config a", ["1 from DEFAULT_CONFIG", migrated]).unwrap();
+            assert_eq!(difference.follows_from(&[diverged.to_owned()].into()), follows, "{migrated}, {diverged}");
+        }
     }
 }

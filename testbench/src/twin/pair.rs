@@ -238,7 +238,7 @@ impl<'a> Pair<'a> {
         let fault = self.reference.fault.as_ref().map(|it| it.kind);
         let circumstances = Circumstances { stage: self.migrated.stage, fault, request, partitions: &self.partitions };
         let mut names = BTreeSet::new();
-        differences.retain(|it| !self.diverged.contains(it.subject()));
+        differences.retain(|it| !it.follows_from(&self.diverged));
         differences.retain(|it| explain(it, &circumstances).map(|name| names.insert(name)).is_none());
         (names, differences)
     }
