@@ -19,6 +19,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, ProduceRequest};
 use kafka_protocol::protocol::Request as _;
 use metadata_core::id::NodeId;
+use metadata_core::image::ConfigResourceType;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout};
 
@@ -28,6 +29,7 @@ use super::api::{Asker, Request, Response, advertised, asked_by, read_api_versio
 use super::connection::{Caller, Exchange, Service, Stream};
 use super::frame::next_frame;
 use crate::Principal;
+use crate::decide::authorize::{Action, Operation};
 use crate::kerberos::{Acceptor, GSSAPI};
 
 /// The most of a response that is examined. Those to SaslAuthenticate and ApiVersions have a few hundred bytes, and a
@@ -86,6 +88,23 @@ fn is_asked_of_zookeepers_controller(frame: &[u8]) -> bool {
     const KEYS: [i16; 3] =
         [ControlledShutdownRequest::KEY, AlterPartitionRequest::KEY, AllocateProducerIdsRequest::KEY];
     frame.first_chunk().is_some_and(|key| KEYS.contains(&i16::from_be_bytes(*key)))
+}
+
+/// Whether it is an allowed change of the brokers' configs. Clients send that to any broker, and only a broker can tell
+/// whether it could apply the change (`ConfigAdminManager.preprocess`); Kafka's controllers rely on that, too.
+fn needs_a_brokers_checks(request: &Request, allows: impl Fn(Action<'_>) -> bool) -> bool {
+    let resources: Vec<(i8, &str)> = match request {
+        Request::AlterConfigs(it) => it.resources.iter().map(|it| (it.resource_type, &*it.resource_name)).collect(),
+        Request::IncrementalAlterConfigs(it) => {
+            it.resources.iter().map(|it| (it.resource_type, &*it.resource_name)).collect()
+        }
+        _ => return false,
+    };
+    let is_allowed = |&(code, name): &(i8, &str)| match ConfigResourceType::from_code(code) {
+        ConfigResourceType::Topic => allows(Action::on_topic(Operation::AlterConfigs, name)),
+        _ => allows(Action::on_cluster(Operation::AlterConfigs)),
+    };
+    resources.iter().any(|(code, _)| *code == ConfigResourceType::Broker.code()) && resources.iter().all(is_allowed)
 }
 
 /// A connection to a broker, opened for a connection from a client.
@@ -170,7 +189,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         let room = exchange.place.room_for(frame.len(), asker).await;
         let known = login.identify(&mut caller, neighbours) || !sasl;
         if business(&frame, known) == Business::Controller {
-            let (heading, request) = Request::read(frame).map_err(|error| error.to_string())?;
+            let (heading, request) = Request::read(frame.clone()).map_err(|error| error.to_string())?;
             if !known {
                 let why = "a client that sends this to a controller must authenticate as a user that it can identify";
                 return Err(format!("{} is not answered: {why}", request.name()));
@@ -187,9 +206,11 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                 return Err("its session has ended, and it has not authenticated again".to_owned());
             }
             caller.client_id.clone_from(&heading.client_id);
-            let answer = service.answer(&caller, request, heading.version).await;
-            exchange.answer(&heading, &answer).await?;
-            continue;
+            if !needs_a_brokers_checks(&request, |action| service.allows(&caller, action)) {
+                let answer = service.answer(&caller, request, heading.version).await;
+                exchange.answer(&heading, &answer).await?;
+                continue;
+            }
         }
         if frame.first_chunk() == Some(&ProduceRequest::KEY.to_be_bytes()) {
             // It may not expect a response, and a client that knows the leaders does not send it here.

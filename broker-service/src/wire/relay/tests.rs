@@ -30,8 +30,13 @@ impl Service for Controller {
         match request {
             Request::AlterPartition(_) => Response::AlterPartition(AlterPartitionResponse::default()),
             Request::CreateTopics(_) => Response::CreateTopics(CreateTopicsResponse::default()),
+            Request::IncrementalAlterConfigs(_) => Response::IncrementalAlterConfigs(Default::default()),
             other => panic!("{}", other.name()),
         }
+    }
+
+    fn allows(&self, _: &Caller, action: Action<'_>) -> bool {
+        action.name != "forbidden"
     }
 }
 
@@ -301,6 +306,29 @@ async fn a_response_without_an_error_is_not_always_consent() {
         client.ask(&AlterPartitionRequest::default(), 3).await;
         let expected = Vec::from_iter(is_known.then_some("AlterPartition by User:admin"));
         assert_eq!(*controller.0.lock().unwrap(), expected, "{case}");
+    }
+}
+
+#[tokio::test]
+async fn a_broker_checks_a_change_of_the_brokers_configs_once_all_of_it_is_allowed() {
+    use kafka_protocol::messages::IncrementalAlterConfigsRequest;
+    use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
+    const TOPIC: i8 = 2;
+    const BROKER: i8 = 4;
+    for (resources, is_relayed) in [
+        (&[(BROKER, "")][..], true),
+        (&[(TOPIC, "orders"), (BROKER, "1")], true),
+        (&[(TOPIC, "orders")], false),
+        (&[(TOPIC, "forbidden"), (BROKER, "")], false),
+    ] {
+        let resource = |&(code, name): &(i8, &str)| {
+            AlterConfigsResource::default().with_resource_type(code).with_resource_name(text(name))
+        };
+        let request =
+            IncrementalAlterConfigsRequest::default().with_resources(resources.iter().map(resource).collect());
+        let (mut client, controller, _relaying) = Client::of(One(broker(|_| None).await), false);
+        client.ask(&request, 1).await.unwrap();
+        assert_eq!(controller.0.lock().unwrap().is_empty(), is_relayed, "{resources:?}");
     }
 }
 

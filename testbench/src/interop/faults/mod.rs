@@ -5,6 +5,7 @@
 //! its module and give it a row in [`SCENARIOS`] and in docs/testbench.md.
 
 mod awaited_topic;
+mod broker_configs;
 mod deleted_controller;
 mod deleted_user;
 mod departed_isr;
@@ -123,6 +124,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "late-topics", labels: &[], run: |run| Box::pin(late_topics::run(run)) },
     Scenario { name: "unseen-topics", labels: &[], run: |run| Box::pin(late_topics::run_unseen(run)) },
     Scenario { name: "slow-election", labels: &[], run: |run| Box::pin(late_topics::run_slow_election(run)) },
+    Scenario { name: "broker-configs", labels: &[], run: |run| Box::pin(broker_configs::run(run)) },
     Scenario { name: "refused-log", labels: &[], run: |run| Box::pin(refused_log::run(run)) },
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
 ];

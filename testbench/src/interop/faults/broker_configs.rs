@@ -1,0 +1,45 @@
+//! A client changes the configs of all brokers, and happens to pick our controller for that, as it may pick any broker.
+
+use controller::failure::Failure;
+use kafka_protocol::messages::IncrementalAlterConfigsRequest;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::protocol::StrBytes;
+use metadata_core::image::ConfigResourceType;
+
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually};
+
+/// A config of single brokers, one that is not dynamic, a step that is too large for a thread pool, and a valid change.
+const CHANGES: [(&str, &str); 4] = [
+    ("listener.name.plaintext.ssl.key.password", "not-a-secret"),
+    ("num.partitions", "5"),
+    ("num.io.threads", "500"),
+    ("log.retention.ms", "172800000"),
+];
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2).controllers(1)).await?;
+    cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
+    let before = ask_controller(&cluster).await?;
+    cluster.take_over().await?;
+    let after = ask_controller(&cluster).await?;
+    run.check("each change is answered as before", after == before, format_args!("codes {before:?}, then {after:?}"));
+    let agrees = async || cluster.operator.run(&["verify"]).await.is_ok_and(|it| it.succeeded());
+    run.check("ZooKeeper and the log agree", eventually(REACTION_MAX, agrees).await, "according to `verify`");
+    cluster.check_works().await
+}
+
+/// The error code for each change.
+async fn ask_controller(cluster: &Cluster<'_>) -> Result<Vec<i16>, Failure> {
+    let mut codes = Vec::new();
+    for (name, value) in CHANGES {
+        let config = AlterableConfig::default()
+            .with_name(StrBytes::from_static_str(name))
+            .with_value(Some(StrBytes::from_static_str(value)));
+        let resource = AlterConfigsResource::default().with_resource_type(ConfigResourceType::Broker.code());
+        let request =
+            IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])]);
+        let response = cluster.client.ask_controller(0, &request, 1).await.map_err(Failure::failed)?;
+        codes.extend(response.responses.iter().map(|it| it.error_code));
+    }
+    Ok(codes)
+}
