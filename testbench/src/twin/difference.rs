@@ -41,19 +41,24 @@ impl Difference {
         self.question.split_once(": ").map_or(&self.question, |(subject, _)| subject)
     }
 
-    /// Whether it follows from a difference in one of these subjects. Topics inherit the dynamic configs of brokers.
-    pub(super) fn follows_from(&self, subjects: &BTreeSet<String>) -> bool {
+    /// Whether it is a topic's config that is inherited from one of these dynamic configs of the brokers.
+    pub(super) fn is_inherited_from(&self, keys: &BTreeSet<String>) -> bool {
         let is_from_brokers = |answer: &String| {
             answer.ends_with(" from DYNAMIC_DEFAULT_BROKER_CONFIG") || answer.ends_with(" from DYNAMIC_BROKER_CONFIG")
         };
-        let is_inherited = [&self.reference, &self.migrated].into_iter().any(is_from_brokers);
-        subjects.contains(self.subject()) || is_inherited && subjects.contains("brokers")
+        let is_about = |key: &String| self.about().strip_prefix("config ") == Some(name_in_topics(key));
+        [&self.reference, &self.migrated].into_iter().any(is_from_brokers) && keys.iter().any(is_about)
     }
 
     /// The question without its subject.
     pub(super) fn about(&self) -> &str {
         self.question.split_once(": ").map_or("", |(_, about)| about)
     }
+}
+
+/// The name that topics have for one of the brokers' configs that histories change.
+fn name_in_topics(key: &str) -> &str {
+    if key == "message.max.bytes" { "max.message.bytes" } else { key.strip_prefix("log.").unwrap_or(key) }
 }
 
 impl fmt::Display for Difference {
@@ -80,15 +85,15 @@ mod tests {
 
     #[test]
     fn a_topics_config_follows_from_the_brokers_only_if_it_is_inherited_from_them() {
-        for (migrated, diverged, follows) in [
-            ("2 from DYNAMIC_DEFAULT_BROKER_CONFIG", "brokers", true),
-            ("2 from DYNAMIC_DEFAULT_BROKER_CONFIG", "topic other", false),
-            ("2 from DYNAMIC_TOPIC_CONFIG", "brokers", false),
-            ("2 from DYNAMIC_TOPIC_CONFIG", "topic t", true),
+        for (config, migrated, diverged, follows) in [
+            ("retention.ms", "2 from DYNAMIC_DEFAULT_BROKER_CONFIG", "log.retention.ms", true),
+            ("max.message.bytes", "2 from DYNAMIC_BROKER_CONFIG", "message.max.bytes", true),
+            ("retention.ms", "2 from DYNAMIC_DEFAULT_BROKER_CONFIG", "min.insync.replicas", false),
+            ("retention.ms", "2 from DYNAMIC_TOPIC_CONFIG", "log.retention.ms", false),
         ] {
-            let difference =
-                Difference::between("Java", "topic t: config a", ["1 from DEFAULT_CONFIG", migrated]).unwrap();
-            assert_eq!(difference.follows_from(&[diverged.to_owned()].into()), follows, "{migrated}, {diverged}");
+            let question = format!("topic t: config {config}");
+            let difference = Difference::between("Java", &question, ["1 from DEFAULT_CONFIG", migrated]).unwrap();
+            assert_eq!(difference.is_inherited_from(&[diverged.to_owned()].into()), follows, "{migrated}, {diverged}");
         }
     }
 }

@@ -38,6 +38,17 @@ const BROKER_CONFIGS: [(&str, &str); 8] = [
     ("log.retention.ms", "soon"),
 ];
 
+/// The brokers' configs that a request may change. A replacement deletes those that it does not name.
+pub(super) fn broker_configs_changed_by(request: &Request) -> Vec<&'static str> {
+    match request {
+        Request::AlterConfig { resource: "BROKER", operation: "REPLACE", .. } => {
+            BROKER_CONFIGS.map(|(key, _)| key).into()
+        }
+        Request::AlterConfig { resource: "BROKER", key, .. } => vec![key],
+        _ => Vec::new(),
+    }
+}
+
 /// Bounds for [`Generator::request`]. The requests that change partitions come first, because a fault affects them most.
 const OF_PARTITIONS: u32 = 35;
 const ALL_KINDS: u32 = 100;

@@ -16,6 +16,7 @@ use super::broker_view::quotas_in_effect;
 use super::clients::{Clients, Survey};
 use super::difference::Difference;
 use super::explained::{Circumstances, explain};
+use super::generate::broker_configs_changed_by;
 use super::history::{BROKERS, Fault, Incident, Stage, Step};
 use super::report::Tally;
 use super::request::{Client, PASSWORD, Request, User};
@@ -53,6 +54,8 @@ pub(super) struct Pair<'a> {
     partitions: Vec<PartitionSeen>,
     /// Subjects that an explained difference has changed in only one cluster. They are left alone from then on.
     diverged: BTreeSet<String>,
+    /// The brokers' configs that such a difference may have changed, which topics inherit.
+    diverged_configs: BTreeSet<String>,
     next_own_message: u64,
 }
 
@@ -74,6 +77,7 @@ impl<'a> Pair<'a> {
             assigned: BTreeSet::new(),
             partitions: Vec::new(),
             diverged: BTreeSet::new(),
+            diverged_configs: BTreeSet::new(),
             next_own_message: FIRST_OWN_MESSAGE,
         };
         let way = if settings.uses_migration_settings { "with migration settings" } else { "with one restart" };
@@ -207,6 +211,7 @@ impl<'a> Pair<'a> {
     fn give_up(&mut self, request: &Request) {
         self.tally.add("compared", "subjects given up", 1);
         self.diverged.insert(request.subject());
+        self.diverged_configs.extend(broker_configs_changed_by(request).into_iter().map(str::to_owned));
         self.assigned.remove(request.topic().unwrap_or_default());
     }
 
@@ -238,7 +243,7 @@ impl<'a> Pair<'a> {
         let fault = self.reference.fault.as_ref().map(|it| it.kind);
         let circumstances = Circumstances { stage: self.migrated.stage, fault, request, partitions: &self.partitions };
         let mut names = BTreeSet::new();
-        differences.retain(|it| !it.follows_from(&self.diverged));
+        differences.retain(|it| !self.diverged.contains(it.subject()) && !it.is_inherited_from(&self.diverged_configs));
         differences.retain(|it| explain(it, &circumstances).map(|name| names.insert(name)).is_none());
         (names, differences)
     }
