@@ -45,7 +45,7 @@ pub use self::before::look::{Seen, blockers, look_first, look_if_reachable};
 pub use self::before::secret::secret_of;
 pub use self::compare::{Compared, Showing, compare};
 pub use self::directory::at_rest::LogAtRest;
-pub use self::directory::data_dir::{DataDir, DirectoryHold, not_running, who_holds};
+pub use self::directory::data_dir::{DataDir, DirectoryHold, create_private_dir, not_running, who_holds};
 pub use self::directory::fresh::{fresh_bytes, fresh_uuid};
 pub use self::directory::on_disk::{LogOnDisk, PARTITION_DIR, is_torn_end};
 pub use self::hand_over::quorum_seal::{HandOverOptions, HandOverReport};

@@ -109,11 +109,10 @@ impl DataDir {
     ) -> Result<Self, Failure> {
         if let Some(found) = Self::read(path)? {
             let found = found.expect(node_id, cluster_id)?;
-            return make_private(path).map(|()| found);
+            return create_private_dir(path).map(|()| found);
         }
         refuse_foreign_content(path)?;
-        DirBuilder::new().recursive(true).mode(PRIVATE).create(path).map_err(|error| unusable(path, &error))?;
-        make_private(path)?;
+        create_private_dir(path)?;
         KraftLog::format(path, node_id, cluster_id, metadata_version).map_err(|error| {
             who_holds(path)
                 .unwrap_or_else(|| Failure::from(error).while_doing(format!("can't format {}", path.display())))
@@ -178,8 +177,12 @@ pub fn who_holds(path: &Path) -> Option<Failure> {
     Some(held)
 }
 
-/// Takes the group's and others' access away from a directory that somebody else has created, or has opened up since.
-fn make_private(path: &Path) -> Result<(), Failure> {
+/// Creates a data directory that only its owner can enter. If it exists, the group and other users lose their access.
+///
+/// # Errors
+/// It can't be created, or it belongs to another user and is not private.
+pub fn create_private_dir(path: &Path) -> Result<(), Failure> {
+    DirBuilder::new().recursive(true).mode(PRIVATE).create(path).map_err(|error| unusable(path, &error))?;
     let mode = fs::metadata(path).map_err(|error| unusable(path, &error))?.permissions().mode();
     if mode & 0o077 == 0 {
         return Ok(());

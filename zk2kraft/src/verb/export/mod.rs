@@ -5,10 +5,9 @@
 mod plan;
 mod report;
 
-use std::fs::DirBuilder;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
+use controller::create_private_dir;
 use controller::failure::{Failure, blocking};
 use kafka_config::{Voters, address_of};
 use metadata_core::id::NodeId;
@@ -115,9 +114,7 @@ fn write(args: &Args, plan: &Plan, shell: &Shell) -> Result<(), Failure> {
         convert_brokers(plan, shell)?;
     }
     let Some(dir) = &args.data_dir else { return Ok(()) };
-    // Private, because the log contains credentials.
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-    made.map_err(|error| Failure::failed(format!("can't create {}", dir.display())).because(&error))?;
+    create_private_dir(dir)?;
     write_whole(dir, &plan.properties, &plan.prepared.image).map_err(|error| {
         Failure::from(error)
             .while_doing(format!("can't write {}", dir.display()))

@@ -137,6 +137,16 @@ async fn a_stopped_cluster_is_exported_once_and_whole() {
     crate::documents::assert_fields_are_documented(nested.into_iter().flat_map(|it| it.keys().map(String::as_str)));
 }
 
+#[tokio::test]
+async fn a_directory_that_exists_becomes_private() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let stage = Stage::new();
+    std::fs::create_dir(stage.out()).unwrap();
+    std::fs::set_permissions(stage.out(), std::fs::Permissions::from_mode(0o755)).unwrap();
+    stage.export(&[]).await.unwrap();
+    assert_eq!(stage.out().metadata().unwrap().permissions().mode() & 0o777, 0o700);
+}
+
 /// Old tools leave a topic's id out of its znode, or put another one there. The advice that `export` prints must lead
 /// back to the id under which the brokers keep the messages.
 #[tokio::test]
