@@ -3,12 +3,11 @@
 //! What is read is the Kafka log, which is complete after a clean stop. After a kill its end may be torn, and after the
 //! loss of the machine it may lack acknowledged records that only the private log beside it has; the next start repairs both.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
-use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs};
+use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 use metadata_core::image::{ImageLoader, MetadataDelta, MetadataImage};
 use metadata_core::leadership::LogExtent;
 use metadata_core::record::{ControlRecord, VersionedRecord};
@@ -31,8 +30,6 @@ pub struct LogOnDisk {
     pub end: Position,
     /// Where reading stopped before the end of the file, if it did.
     pub damage: Option<Damage>,
-    /// The controllers that have led, as far as the log goes back.
-    pub leaders: BTreeSet<NodeId>,
     /// Each epoch with the offset of its first record (inclusive), as far as the log goes back.
     epochs: Vec<(KRaftLeaderEpoch, Offset)>,
 }
@@ -58,7 +55,7 @@ impl LogOnDisk {
         let mut end = image.position();
         let mut loader = ImageLoader::new(image);
         let mut wanted = at.map(|at| (at, (end.end_offset == at).then(|| loader.image().clone())));
-        let (mut damage, mut epochs, mut leaders) = (None, Vec::new(), BTreeSet::new());
+        let (mut damage, mut epochs) = (None, Vec::new());
         if has_segments(&dir) {
             for item in Dump::open(&dir).map_err(Failure::from)? {
                 let batch = match item.map_err(Failure::from)? {
@@ -71,10 +68,6 @@ impl LogOnDisk {
                 if epochs.last().is_none_or(|(epoch, _)| *epoch < batch.header.epoch) {
                     epochs.push((batch.header.epoch, batch.header.base_offset));
                 }
-                leaders.extend(batch.records.iter().filter_map(|record| match &record.content {
-                    Ok(RecordContent::Control(ControlRecord::LeaderChange(change))) => Some(change.leader_id),
-                    _ => None,
-                }));
                 if batch.header.end_offset() <= end.end_offset {
                     continue;
                 }
@@ -98,7 +91,7 @@ impl LogOnDisk {
                     ));
             }
         };
-        Ok(Self { image, end, damage, leaders, epochs })
+        Ok(Self { image, end, damage, epochs })
     }
 
     /// The log's epochs and its end.

@@ -60,7 +60,7 @@ mod on_files {
         let prepare = || DataDir::prepare(&path, NodeId(3000), "c", MetadataVersion::V3_9_IV0).unwrap();
         let first = prepare();
         assert_eq!(set_aside(&path).unwrap(), None, "it is in use");
-        SealKeeper::new(&path).seal_after_another().unwrap();
+        SealKeeper::new(&path, [NodeId(3000)].into()).seal_after_another().unwrap();
         Seal::check(&path, false).unwrap_err();
         // Killed in the middle: the seal is still there.
         let done = Seal::read(&path).unwrap().unwrap().done_ms.unwrap();

@@ -17,6 +17,7 @@ use fencing::FixedQuorum;
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, Outcome};
 use metadata_core::give_back::{ControllerRole as _, GiveBackPlan, GiveBackStage, RollbackKeeper, RollbackProgress};
+use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
@@ -77,7 +78,7 @@ impl Work {
         order: RollbackOrder,
         interceptor: Option<&Arc<dyn Interceptor>>,
     ) -> Self {
-        let keeper = Arc::new(QuorumKeeper { own: SealKeeper::new(&data_dir.path), log: Arc::clone(&log) });
+        let keeper = Arc::new(QuorumKeeper { own: seal_keeper(&data_dir.path, &*log), log: Arc::clone(&log) });
         let role = Arc::<ZkStore>::clone(&store);
         let place = Where {
             cluster_id: data_dir.cluster_id.clone(),
@@ -377,16 +378,20 @@ pub(crate) async fn follow_seal(
             return;
         }
         if ending == Some(Ending::RolledBack) {
-            return end_after_rollback(data_dir, &over).await;
+            return end_after_rollback(seal_keeper(&data_dir, &*log), &over).await;
         }
         let Ok(now) = log.seal_changed(known).await else { return };
         known = now;
     }
 }
 
+fn seal_keeper(data_dir: &Path, log: &dyn QuorumLog) -> SealKeeper {
+    SealKeeper::new(data_dir, log.quorum().members.iter().map(|it| it.id).collect())
+}
+
 /// Seals the directory of a controller that did not finish the rollback itself, and ends its work.
-async fn end_after_rollback(data_dir: PathBuf, over: &watch::Sender<EndingResult>) {
-    let sealed = tokio::task::spawn_blocking(move || SealKeeper::new(&data_dir).seal_after_another()).await;
+async fn end_after_rollback(keeper: SealKeeper, over: &watch::Sender<EndingResult>) {
+    let sealed = tokio::task::spawn_blocking(move || keeper.seal_after_another()).await;
     if let Ok(Err(error)) = sealed {
         tracing::error!(%error, "the data directory could not be sealed: do not start a controller in it again");
     }
@@ -422,8 +427,11 @@ pub async fn rollback_on_disk(
     let log = match KraftLog::open(options.log_options(&data_dir)).await {
         Ok(log) => Arc::new(log) as Arc<dyn QuorumLog>,
         // One of several controllers can't open its log alone, and need not once the rollback is done.
-        Err(error) if error.kind() == ErrorKind::Invalid && is_done(&data_dir)? => {
-            return look_again(options, data_dir, order, error).await;
+        Err(error)
+            if error.kind() == ErrorKind::Invalid
+                && let Some(seal) = Seal::read(&data_dir.path)?.filter(Seal::is_done) =>
+        {
+            return look_again(options, data_dir, &seal, order, error).await;
         }
         Err(error) => return Err(not_opened_alone(error, &data_dir)),
     };
@@ -444,15 +452,12 @@ pub async fn rollback_on_disk(
     }
 }
 
-fn is_done(data_dir: &DataDir) -> Result<bool, Failure> {
-    Ok(Seal::read(&data_dir.path)?.is_some_and(|seal| seal.is_done()))
-}
-
 /// Reports on a rollback that is done: whether a broker is the controller by now. The log, which could not be opened
 /// (`not_opened`), is only read.
 async fn look_again(
     options: ControllerOptions,
     data_dir: DataDir,
+    seal: &Seal,
     order: RollbackOrder,
     not_opened: Error,
 ) -> Result<RollbackReport, Failure> {
@@ -465,13 +470,13 @@ async fn look_again(
         zookeeper: options.connector.describe(),
     };
     // Brokers may have given replicas to any controller that has led: see `late_topics`.
-    let voters = log.leaders.iter().copied().chain([data_dir.node_id]).collect();
-    let quorum = Arc::new(FixedQuorum::new(data_dir.quorum().identity(), voters));
+    let voters = || seal.voters.iter().copied().map(NodeId).collect();
+    let quorum = Arc::new(FixedQuorum::new(data_dir.quorum().identity(), voters()));
     let store = Arc::new(zk_store(options.connector, &options.settings, quorum, version, None));
     let ports = RollbackPorts {
         log: Arc::new(LogAtRest(log)),
         role: Arc::<ZkStore>::clone(&store),
-        keeper: Arc::new(SealKeeper::new(&data_dir.path)),
+        keeper: Arc::new(SealKeeper::new(&data_dir.path, voters())),
     };
     let work = Work { ports, store, handle: None, place, order };
     if work.plan_that_needs_a_controller().await?.is_some() {

@@ -3,6 +3,7 @@
 //!
 //! While the file exists no controller starts in the directory, because a forgotten one must not claim ZooKeeper again.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ use chrono::DateTime;
 use kafka_config::private_file::write_private;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::give_back::{GiveBackPlan, KeptEntry, RollbackKeeper, RollbackProgress};
-use metadata_core::id::TimestampMs;
+use metadata_core::id::{NodeId, TimestampMs};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
@@ -38,6 +39,8 @@ pub struct Seal {
     pub stage: String,
     /// What `/controller_epoch` was set to.
     pub raised_to: Option<i32>,
+    /// The ids of the quorum's controllers, because one of several can't open its log alone to look them up.
+    pub voters: Vec<i32>,
     /// What each attempt removed.
     pub kept: Vec<Kept>,
 }
@@ -174,11 +177,12 @@ fn utc(ms: i64) -> String {
 #[derive(Debug, Clone)]
 pub(crate) struct SealKeeper {
     data_dir: PathBuf,
+    voters: BTreeSet<NodeId>,
 }
 
 impl SealKeeper {
-    pub(crate) fn new(data_dir: &Path) -> Self {
-        Self { data_dir: data_dir.to_owned() }
+    pub(crate) fn new(data_dir: &Path, voters: BTreeSet<NodeId>) -> Self {
+        Self { data_dir: data_dir.to_owned(), voters }
     }
 
     fn present(&self) -> Result<Option<Seal>> {
@@ -204,26 +208,26 @@ impl SealKeeper {
     /// Seals the directory after another controller of the quorum has rolled back. Copies from this controller's own
     /// attempts are kept. Blocks on the disk.
     pub(crate) fn seal_after_another(&self) -> Result<()> {
-        let now = TimestampMs::from(SystemTime::now()).0;
-        let fresh = || Seal {
-            version: VERSION,
-            begun_ms: now,
-            done_ms: None,
-            stage: "BY_ANOTHER_CONTROLLER".to_owned(),
-            raised_to: None,
-            kept: Vec::new(),
-        };
-        let seal = self.present()?.unwrap_or_else(fresh);
-        if seal.is_done() { Ok(()) } else { self.write(&Seal { done_ms: Some(now), ..seal }) }
+        self.mark_done("BY_ANOTHER_CONTROLLER")
     }
 
-    fn seal_of(&self, plan: &GiveBackPlan) -> Result<Seal> {
+    fn mark_done(&self, stage: &str) -> Result<()> {
+        let seal = self.seal_of(stage)?;
+        if seal.is_done() {
+            return Ok(());
+        }
+        self.write(&Seal { done_ms: Some(TimestampMs::from(SystemTime::now()).0), ..seal })
+    }
+
+    /// The present seal, or else a new one that begins in `stage`.
+    fn seal_of(&self, stage: &str) -> Result<Seal> {
         let fresh = || Seal {
             version: VERSION,
             begun_ms: TimestampMs::from(SystemTime::now()).0,
             done_ms: None,
-            stage: plan.stage.name().to_owned(),
+            stage: stage.to_owned(),
             raised_to: None,
+            voters: self.voters.iter().map(|id| id.0).collect(),
             kept: Vec::new(),
         };
         Ok(self.present()?.unwrap_or_else(fresh))
@@ -241,7 +245,7 @@ impl RollbackKeeper for SealKeeper {
     }
 
     async fn begin(&self, plan: &GiveBackPlan) -> Result<()> {
-        let mut seal = self.seal_of(plan)?;
+        let mut seal = self.seal_of(plan.stage.name())?;
         let znodes = plan.epoch_entry.iter().chain(&plan.deleted).map(KeptZnode::from).collect();
         seal.kept.push(Kept { at_ms: TimestampMs::from(SystemTime::now()).0, znodes });
         seal.raised_to = plan.raise.map(|raise| raise.raised.0);
@@ -257,11 +261,7 @@ impl RollbackKeeper for SealKeeper {
     }
 
     async fn seal(&self, plan: &GiveBackPlan) -> Result<()> {
-        let seal = self.seal_of(plan)?;
-        if seal.is_done() {
-            return Ok(());
-        }
-        self.write(&Seal { done_ms: Some(TimestampMs::from(SystemTime::now()).0), ..seal })
+        self.mark_done(plan.stage.name())
     }
 }
 
@@ -303,7 +303,7 @@ mod tests {
     #[tokio::test]
     async fn what_goes_is_kept_before_and_the_directory_is_closed_from_then_on() {
         let dir = tempfile::tempdir().unwrap();
-        let keeper = SealKeeper::new(dir.path());
+        let keeper = SealKeeper::new(dir.path(), [NodeId(3000)].into());
         Seal::check(dir.path(), false).unwrap();
         keeper.begin(&plan(b"{\"a\":1}")).await.unwrap();
         assert_eq!(keeper.progress().await.unwrap(), RollbackProgress::Begun);
@@ -331,7 +331,7 @@ mod tests {
     #[tokio::test]
     async fn a_rollback_that_certainly_wrote_nothing_leaves_the_directory_open() {
         let dir = tempfile::tempdir().unwrap();
-        let keeper = SealKeeper::new(dir.path());
+        let keeper = SealKeeper::new(dir.path(), [NodeId(3000)].into());
         keeper.begin(&plan(b"{}")).await.unwrap();
         keeper.abandon().await.unwrap();
         keeper.abandon().await.unwrap();

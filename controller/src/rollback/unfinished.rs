@@ -12,7 +12,7 @@ use std::time::Duration;
 use store_kraft::QuorumSeal;
 use tokio::time::sleep;
 
-use super::{GivingBack, RollbackOrder, end_after_rollback};
+use super::{GivingBack, RollbackOrder, end_after_rollback, seal_keeper};
 
 /// The pause before each attempt. It is longer than an election takes, so that a leader gets to tell all members.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -23,6 +23,7 @@ const ORDER: RollbackOrder = RollbackOrder { dry_run: false, election_max: Durat
 impl GivingBack {
     /// Runs until this controller's work has ended.
     pub(crate) async fn finish_interrupted_rollbacks(self) {
+        let keeper = || seal_keeper(&self.data_dir.path, &*self.log);
         loop {
             let was_interrupted = self.is_interrupted();
             sleep(RETRY_PAUSE).await;
@@ -33,7 +34,7 @@ impl GivingBack {
                 continue;
             }
             if self.log.seal() == Some(QuorumSeal::RolledBack) {
-                return end_after_rollback(self.data_dir.path.clone(), &self.over).await;
+                return end_after_rollback(keeper(), &self.over).await;
             }
             let Ok(now) = self.log.leadership(None).await else { return };
             match now.leader {
@@ -45,7 +46,7 @@ impl GivingBack {
                 Some(_) => {}
                 None => match self.store.has_trace_of_quorum().await {
                     Ok(true) => {}
-                    Ok(false) => return end_after_rollback(self.data_dir.path.clone(), &self.over).await,
+                    Ok(false) => return end_after_rollback(keeper(), &self.over).await,
                     Err(error) => tracing::warn!(%error, "it is unknown whether the rollback was finished"),
                 },
             }

@@ -79,7 +79,8 @@ impl ZkStore {
         let is_a_brokers = observed.controller.is_some_and(|it| it.kraft_epoch.is_none() && brokers.contains(&it.id));
         let repair = plan_repair(&topics, &controllers, &Placer::over_live(image, &brokers), self.options().secure);
         if let Some(epoch) = observed.controller_epoch.filter(|_| is_a_brokers && !repair.is_empty()) {
-            let ops = [vec![ZkOp::check(path::CONTROLLER_EPOCH, epoch.zk_version)], repair].concat();
+            let guard = vec![ZkOp::check(path::CONTROLLER_EPOCH, epoch.zk_version)];
+            let ops = [guard, require_unregistered(&controllers, self.options().secure), repair].concat();
             match session.multi(ops).await.map_err(|error| zk_error("the multi that repairs new topics", error)) {
                 Err(error) if error.kind() != ErrorKind::Conflict => return Err(error),
                 // After a conflict something has changed, or the controller has not finished an earlier reassignment.
@@ -88,6 +89,13 @@ impl ZkStore {
         }
         Ok(topics.into_iter().map(|topic| topic.name).collect())
     }
+}
+
+/// Operations that fail if a broker has registered with one of these ids, because its partitions may have messages by then.
+/// ZooKeeper has no check for absence, so each znode is created and deleted at once.
+fn require_unregistered(ids: &BTreeSet<NodeId>, secure: bool) -> Vec<ZkOp> {
+    let probe = |path: String| [ZkOp::create(&path, "", acl_of(&path, secure)), ZkOp::delete(&path, None)];
+    ids.iter().copied().map(path::broker).flat_map(probe).collect()
 }
 
 fn has_replica_on(topic: &TopicZnode, ids: &BTreeSet<NodeId>) -> bool {

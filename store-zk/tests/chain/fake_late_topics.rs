@@ -83,6 +83,18 @@ async fn a_reassignment_that_is_requested_or_under_way_is_not_requested_again() 
 }
 
 #[tokio::test]
+async fn nothing_is_written_if_a_broker_registers_with_the_controllers_id_after_the_last_read() {
+    let (zookeeper, store) = given_back(&[3000], None).await;
+    let before = zookeeper.snapshot();
+    store.repair_misplaced_topics(&image()).await.expect("a step");
+    let repair = zookeeper.history().pop().expect("the repair").ops;
+    zookeeper.restore(&before);
+    zookeeper.foreign(vec![create("/brokers/ids/3000", "")]).expect("a registration");
+    zookeeper.foreign(repair).expect_err("the repair comes too late");
+    assert_eq!(outcome(&zookeeper), json!([[3000], null, false]));
+}
+
+#[tokio::test]
 async fn after_a_lost_request_or_answer_the_next_step_finds_out() {
     for (fault, is_left) in [(Fault::DropRequest, true), (Fault::LoseReply, false)] {
         let (zookeeper, store) = given_back(&[3000], None).await;

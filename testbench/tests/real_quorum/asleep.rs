@@ -186,8 +186,8 @@ async fn a_rollback_whose_leader_died_is_finished_by_the_next_one() {
         assert!(session.exists(path).await.unwrap().is_none(), "{path}");
     }
     for id in IDS {
-        let seal = std::fs::read_to_string(fleet.data_dir(id).join("rollback.json")).unwrap();
-        assert!(!seal.contains("\"done_ms\": null"), "{id}: {seal}");
+        let seal = controller::Seal::read(&fleet.data_dir(id)).unwrap().unwrap();
+        assert!(seal.is_done() && seal.voters == IDS.map(|id| id.0), "{id}: {seal:?}");
     }
 }
 
