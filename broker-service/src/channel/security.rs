@@ -1,5 +1,5 @@
 //! Security of connections to brokers: each broker's listener determines the protocol, and this module has the
-//! credentials for it. Whoever can write to ZooKeeper can register a listener, so it must not lower their protection.
+//! credentials for it. Any client that can write to ZooKeeper can register a listener, so it must not lower their protection.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -141,15 +141,15 @@ fn as_java_writes(address: IpAddr) -> String {
 /// Every pattern that has entries and matches the name.
 fn matching_patterns<'a>(acls: &'a AclsImage, action: &Action<'_>) -> Vec<&'a ResourcePattern> {
     let (resource_type, name) = (action.resource_type.code(), action.name);
-    let is_literal =
-        |it: &ResourcePattern, name: &str| it.pattern_type == PatternType::Literal.code() && *it.name == *name;
+    let is_literal = |it: &ResourcePattern| it.pattern_type == PatternType::Literal.code() && *it.name == *name;
     let is_prefix = |it: &ResourcePattern| it.pattern_type == PatternType::Prefixed.code() && !it.name.is_empty();
     let mut patterns = acls.patterns_at_start_of(resource_type, name);
-    patterns.retain(|it| is_prefix(it) || is_literal(it, name));
+    patterns.retain(|it| is_prefix(it) || is_literal(it));
     // In a request, the wildcard is a name like any other.
     if name != WILDCARD {
-        let wildcards = acls.patterns_at_start_of(resource_type, WILDCARD);
-        patterns.extend(wildcards.into_iter().filter(|it| is_literal(it, WILDCARD)));
+        let wildcard =
+            ResourcePattern { resource_type, name: WILDCARD.into(), pattern_type: PatternType::Literal.code() };
+        patterns.extend(acls.pattern_map().get_key_value(&wildcard).map(|(pattern, _)| pattern));
     }
     patterns
 }

@@ -463,10 +463,6 @@ impl Service for BrokerService {
             },
         }
     }
-
-    fn allows(&self, caller: &Caller, action: Action<'_>) -> bool {
-        self.admin.may(caller, action)
-    }
 }
 
 fn now() -> TimestampMs {

@@ -9,6 +9,7 @@ use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use metadata_core::id::NodeId;
 use metadata_core::image::{Endpoint, MetadataImage};
 use metadata_core::log::MetadataLog;
+use metadata_core::record::ZkMigrationState;
 use migration::propagate::deputies;
 
 use crate::Principal;
@@ -37,12 +38,8 @@ impl RegisteredBrokers {
         Self { log, listener, own, security, turn: AtomicUsize::new(0) }
     }
 
-    /// The brokers whose listener has the protocol of this controller's own. Anybody who can write to ZooKeeper can register
-    /// another, and clients' passwords must not leave with less protection than they came with.
     fn candidates<'a>(&self, image: &'a MetadataImage) -> Vec<(NodeId, &'a Endpoint)> {
-        let mut brokers = deputies(image, &self.listener);
-        brokers.retain(|(_, endpoint)| endpoint.security_protocol == self.own.1.security_protocol);
-        brokers
+        brokers_with_protocol(image, &self.listener, self.own.1.security_protocol)
     }
 
     /// An unfenced broker, and its address.
@@ -75,6 +72,10 @@ impl Neighbours for RegisteredBrokers {
         !best.is_empty() && best.iter().all(|(id, _)| *id != than)
     }
 
+    fn may_authorize_by_host(&self) -> bool {
+        may_authorize_by_host(&self.log.image())
+    }
+
     async fn own_entry(&self) -> Option<MetadataResponseBroker> {
         let (id, Endpoint { host, port, .. }) = &self.own;
         let leads = self.log.leadership(None).await.ok()?.active;
@@ -88,5 +89,62 @@ impl Neighbours for RegisteredBrokers {
         let owner: Principal = self.log.image().tokens().get(token_id)?.owner.parse().ok()?;
         // Kafka keeps only the name (`ScramSaslServer`, `DefaultKafkaPrincipalBuilder`).
         Some(Principal::user(owner.name))
+    }
+}
+
+/// Any client that can write to ZooKeeper can register a broker with another protocol, and clients' passwords must not leave
+/// with less protection than they came with.
+fn brokers_with_protocol<'a>(image: &'a MetadataImage, listener: &str, protocol: i16) -> Vec<(NodeId, &'a Endpoint)> {
+    let mut brokers = deputies(image, listener);
+    brokers.retain(|(_, endpoint)| endpoint.security_protocol == protocol);
+    brokers
+}
+
+/// Before the copy, the log does not have the ACLs that the brokers apply.
+fn may_authorize_by_host(image: &MetadataImage) -> bool {
+    image.zk_migration_state() == ZkMigrationState::PreMigration || image.acls().names_a_host()
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::id::{AclId, Position, TimestampMs};
+    use metadata_core::image::MetadataDelta;
+    use metadata_core::record::{
+        AccessControlEntryRecord, BrokerEndpoint, RegisterBrokerRecord, RemoveAccessControlEntryRecord, VersionedRecord,
+    };
+
+    use super::*;
+
+    fn image_of(records: &[VersionedRecord]) -> MetadataImage {
+        let mut delta = MetadataDelta::new(&MetadataImage::empty());
+        delta.replay_all(records).unwrap();
+        delta.apply(Position::START, TimestampMs(0))
+    }
+
+    #[test]
+    fn nothing_is_relayed_to_a_listener_with_another_protocol() {
+        let broker = |id, security_protocol| {
+            let end_points = vec![BrokerEndpoint { name: "INTERNAL".into(), security_protocol, ..Default::default() }];
+            RegisterBrokerRecord { broker_id: NodeId(id), fenced: false, end_points, ..Default::default() }.into()
+        };
+        let image = image_of(&[broker(1, 2), broker(2, 3)]);
+        let ids: Vec<_> = brokers_with_protocol(&image, "INTERNAL", 3).into_iter().map(|(id, _)| id).collect();
+        assert_eq!(ids, [NodeId(2)]);
+    }
+
+    #[test]
+    fn hosts_matter_before_the_copy_and_while_an_acl_names_one() {
+        let state = |it: ZkMigrationState| it.to_record().into();
+        let id = AclId::default();
+        let acl = |host: &str| AccessControlEntryRecord { id, host: host.into(), ..Default::default() }.into();
+        let removal = RemoveAccessControlEntryRecord { id, ..Default::default() }.into();
+        for (records, expected) in [
+            (vec![state(ZkMigrationState::PreMigration)], true),
+            (vec![state(ZkMigrationState::Migration), acl("*")], false),
+            (vec![state(ZkMigrationState::Migration), acl("10.0.0.9")], true),
+            (vec![state(ZkMigrationState::Migration), acl("10.0.0.9"), removal], false),
+        ] {
+            assert_eq!(may_authorize_by_host(&image_of(&records)), expected, "{records:?}");
+        }
     }
 }

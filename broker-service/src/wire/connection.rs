@@ -16,7 +16,6 @@ use super::api::{Heading, NoRequest, Request, Response, advertised, asked_by};
 use super::frame::{framed, next_frame};
 use super::login::{OwnLogin, log_in};
 use super::places::Place;
-use crate::decide::authorize::Action;
 use crate::error::KafkaError;
 use crate::principal::Principal;
 
@@ -42,12 +41,6 @@ pub trait Service: Send + Sync + 'static {
     /// Returns the response to a request of this `version`. It must have the same type as the request; otherwise the
     /// connection is closed.
     async fn answer(&self, caller: &Caller, request: Request, version: i16) -> Response;
-
-    /// Whether the caller may do this, for a request that a broker is to carry out: the broker only sees this
-    /// controller's address. If not, the request goes to [`Self::answer`].
-    fn allows(&self, _caller: &Caller, _action: Action<'_>) -> bool {
-        false
-    }
 }
 
 /// The transport of a connection.

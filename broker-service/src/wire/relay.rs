@@ -5,6 +5,8 @@
 //! for byte, and so are its responses, except for the list of brokers (`listing.rs`). This includes authentication,
 //! so a broker checks the credentials, and knows the client. Only certificates and Kerberos tickets, which are made out
 //! for this host, are checked here (`alone.rs`).
+//!
+//! The broker sees this controller's address, not the client's. So if an ACL may name a host, only the login is relayed.
 
 mod alone;
 mod listing;
@@ -16,20 +18,22 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
-use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, ProduceRequest};
-use kafka_protocol::protocol::Request as _;
+use kafka_protocol::messages::{
+    ApiKey, ApiVersionsRequest, ApiVersionsResponse, DescribeLogDirsResponse, MetadataRequest, ProduceRequest,
+};
+use kafka_protocol::protocol::{Message as _, Request as _};
 use metadata_core::id::NodeId;
 use metadata_core::image::ConfigResourceType;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout};
 
 pub(super) use self::alone::answer_alone;
+use self::alone::empty_list;
 use self::login::{Login, SessionEnd};
 use super::api::{Asker, Request, Response, advertised, asked_by, read_api_versions};
 use super::connection::{Caller, Exchange, Service, Stream};
 use super::frame::next_frame;
 use crate::Principal;
-use crate::decide::authorize::{Action, Operation};
 use crate::kerberos::{Acceptor, GSSAPI};
 
 /// The most of a response that is examined. Those to SaslAuthenticate and ApiVersions have a few hundred bytes, and a
@@ -56,6 +60,9 @@ pub trait Neighbours: Send + Sync + 'static {
 
     /// Whether another broker would be a better choice than this one, so that the client should reconnect.
     fn has_better(&self, than: NodeId) -> bool;
+
+    /// Whether a client's rights at a broker may depend on the client's address.
+    fn may_authorize_by_host(&self) -> bool;
 
     /// This controller as clients are to see it among the brokers; `None` unless brokers send their clients to it.
     async fn own_entry(&self) -> Option<MetadataResponseBroker>;
@@ -90,21 +97,15 @@ fn is_asked_of_zookeepers_controller(frame: &[u8]) -> bool {
     frame.first_chunk().is_some_and(|key| KEYS.contains(&i16::from_be_bytes(*key)))
 }
 
-/// Whether it is an allowed change of the brokers' configs. Clients send that to any broker, and only a broker can tell
-/// whether it could apply the change (`ConfigAdminManager.preprocess`); Kafka's controllers rely on that, too.
-fn needs_a_brokers_checks(request: &Request, allows: impl Fn(Action<'_>) -> bool) -> bool {
-    let resources: Vec<(i8, &str)> = match request {
-        Request::AlterConfigs(it) => it.resources.iter().map(|it| (it.resource_type, &*it.resource_name)).collect(),
-        Request::IncrementalAlterConfigs(it) => {
-            it.resources.iter().map(|it| (it.resource_type, &*it.resource_name)).collect()
-        }
-        _ => return false,
-    };
-    let is_allowed = |&(code, name): &(i8, &str)| match ConfigResourceType::from_code(code) {
-        ConfigResourceType::Topic => allows(Action::on_topic(Operation::AlterConfigs, name)),
-        _ => allows(Action::on_cluster(Operation::AlterConfigs)),
-    };
-    resources.iter().any(|(code, _)| *code == ConfigResourceType::Broker.code()) && resources.iter().all(is_allowed)
+/// Clients send a change of the brokers' configs to any broker, and only a broker can tell whether it could apply the
+/// change (`ConfigAdminManager.preprocess`). Kafka's controllers rely on that, too.
+fn changes_brokers_configs(request: &Request) -> bool {
+    let broker = ConfigResourceType::Broker.code();
+    match request {
+        Request::AlterConfigs(it) => it.resources.iter().any(|it| it.resource_type == broker),
+        Request::IncrementalAlterConfigs(it) => it.resources.iter().any(|it| it.resource_type == broker),
+        _ => false,
+    }
 }
 
 /// A connection to a broker, opened for a connection from a client.
@@ -188,6 +189,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         exchange.place.heard(asker);
         let room = exchange.place.room_for(frame.len(), asker).await;
         let known = login.identify(&mut caller, neighbours) || !sasl;
+        let may_relay = asker == Some(Asker::Anybody) || !neighbours.may_authorize_by_host();
         if business(&frame, known) == Business::Controller {
             let (heading, request) = Request::read(frame.clone()).map_err(|error| error.to_string())?;
             if !known {
@@ -206,11 +208,18 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                 return Err("its session has ended, and it has not authenticated again".to_owned());
             }
             caller.client_id.clone_from(&heading.client_id);
-            if !needs_a_brokers_checks(&request, |action| service.allows(&caller, action)) {
+            if !(may_relay && changes_brokers_configs(&request)) {
                 let answer = service.answer(&caller, request, heading.version).await;
                 exchange.answer(&heading, &answer).await?;
                 continue;
             }
+        }
+        if !may_relay {
+            let list = empty_list(&frame).filter(|_| known);
+            exchange
+                .hand(&list.ok_or("a request for a broker is not relayed, because an ACL may name a host")?)
+                .await?;
+            continue;
         }
         if frame.first_chunk() == Some(&ProduceRequest::KEY.to_be_bytes()) {
             // It may not expect a response, and a client that knows the leaders does not send it here.
@@ -302,6 +311,10 @@ fn assumed_versions() -> ApiVersionsResponse {
 /// The broker's versions, but ours for requests to a controller.
 fn with_ours(theirs: ApiVersionsResponse) -> ApiVersionsResponse {
     let mut all: Vec<_> = theirs.api_keys.iter().filter(|api| !is_ours(api.api_key)).cloned().collect();
+    // The response may have to come from `empty_list`.
+    for api in all.iter_mut().filter(|api| api.api_key == ApiKey::DescribeLogDirs as i16) {
+        api.max_version = api.max_version.min(DescribeLogDirsResponse::VERSIONS.max);
+    }
     all.extend(advertised().filter(|api| is_ours(api.api_key)));
     all.sort_by_key(|api| api.api_key);
     theirs.with_api_keys(all)

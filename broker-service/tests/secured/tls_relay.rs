@@ -57,6 +57,10 @@ impl Neighbours for OneBroker {
         false
     }
 
+    fn may_authorize_by_host(&self) -> bool {
+        false
+    }
+
     async fn own_entry(&self) -> Option<kafka_protocol::messages::metadata_response::MetadataResponseBroker> {
         None
     }

@@ -219,6 +219,12 @@ pub struct AccessControlEntry {
     pub permission_type: i8,
 }
 
+impl AccessControlEntry {
+    fn names_a_host(&self) -> bool {
+        &*self.host != "*"
+    }
+}
+
 impl From<&AccessControlEntryRecord> for AccessControlEntry {
     fn from(record: &AccessControlEntryRecord) -> Self {
         Self {
@@ -257,6 +263,8 @@ impl AccessControlEntry {
 pub struct AclsImage {
     entries: OrdMap<AclId, Arc<AccessControlEntry>>,
     by_pattern: OrdMap<ResourcePattern, OrdSet<AclId>>,
+    /// How many entries name a host.
+    with_host: usize,
 }
 
 impl AclsImage {
@@ -268,6 +276,11 @@ impl AclsImage {
     /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
+    }
+
+    /// Whether any entry applies to one host only. It takes constant time.
+    pub fn names_a_host(&self) -> bool {
+        self.with_host > 0
     }
 
     /// One entry.
@@ -330,11 +343,13 @@ impl AclsImage {
         let mut ids = self.by_pattern.get(&entry.pattern).cloned().unwrap_or_default();
         ids.insert(id);
         self.by_pattern.insert(entry.pattern.clone(), ids);
+        self.with_host += usize::from(entry.names_a_host());
         self.entries.insert(id, Arc::new(entry));
     }
 
     pub(super) fn remove(&mut self, id: AclId) -> Option<Arc<AccessControlEntry>> {
         let entry = self.entries.remove(&id)?;
+        self.with_host -= usize::from(entry.names_a_host());
         let mut ids = self.by_pattern.get(&entry.pattern).cloned().unwrap_or_default();
         ids.remove(&id);
         if ids.is_empty() {

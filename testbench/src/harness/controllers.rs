@@ -57,6 +57,12 @@ impl Controllers {
         self.among_brokers = None;
     }
 
+    /// Where the first controller stands in for the brokers' listener.
+    pub(crate) fn first_address_among_brokers(&self) -> Result<String, Failure> {
+        let first = self.among_brokers.as_ref().and_then(|voters| voters.0.values().next());
+        first.cloned().ok_or_else(|| Failure::failed("the controllers don't listen among the brokers"))
+    }
+
     /// The file with [`Self::settings`].
     pub(crate) fn file(&self) -> PathBuf {
         self.folder.with_extension("properties")

@@ -6,8 +6,12 @@ use kafka_protocol::messages::DescribeAclsRequest;
 pub(crate) const ANY: i8 = 1;
 /// `ResourceType.TOPIC`.
 pub(crate) const TOPIC: i8 = 2;
+/// `ResourceType.CLUSTER`.
+pub(crate) const CLUSTER: i8 = 4;
 /// `PatternType.LITERAL`.
 pub(crate) const LITERAL: i8 = 3;
+/// `AclOperation.ALL`.
+pub(crate) const ALL: i8 = 2;
 /// `AclOperation.READ`.
 pub(crate) const READ: i8 = 3;
 /// `AclPermissionType.ALLOW`.

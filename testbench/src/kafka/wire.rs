@@ -1,6 +1,7 @@
 //! Sends Kafka requests over TCP, one at a time. It implements only the part of the protocol that is used with real
 //! Kafka.
 
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use broker_service::network::{Network, Tcp};
@@ -9,6 +10,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _, Request, StrBytes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpSocket;
 use tokio::time::timeout;
 
 /// How long to wait for an answer.
@@ -33,6 +35,19 @@ impl KafkaConnection {
     /// There is no connection within half a minute.
     pub async fn open(address: &str) -> Result<Self, String> {
         Self::open_in(&Tcp, address).await
+    }
+
+    /// The same from another address of the loopback interface, to a server on this machine.
+    pub(crate) async fn open_from(source: Ipv4Addr, address: &str) -> Result<Self, String> {
+        let connecting = async {
+            let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+            let port = port.ok_or_else(|| std::io::Error::other("it is not host:port"))?;
+            let socket = TcpSocket::new_v4()?;
+            socket.bind((source, 0).into())?;
+            socket.connect((Ipv4Addr::LOCALHOST, port).into()).await
+        };
+        let stream = connecting.await.map_err(|error| format!("no connection with {address}: {error}"))?;
+        Ok(Self { stream: Box::new(stream), correlation_id: 0 })
     }
 
     /// The same in any network.

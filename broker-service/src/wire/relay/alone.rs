@@ -29,14 +29,11 @@ pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
         let PendingRequest { heading, request, .. } = pending;
         let answer = match request {
             Request::ApiVersions(_) => {
-                let mut theirs = match &versions {
+                let theirs = match &versions {
                     Some(theirs) => theirs.clone(),
                     // The last live broker may be asking while it shuts down.
                     None => neighbours.api_versions().await.unwrap_or_else(|_| assumed_versions()),
                 };
-                for api in theirs.api_keys.iter_mut().filter(|api| api.api_key == ApiKey::DescribeLogDirs as i16) {
-                    api.max_version = api.max_version.min(DescribeLogDirsResponse::VERSIONS.max);
-                }
                 Response::ApiVersions(with_ours(theirs))
             }
             request if is_ours(request.key()) => {
@@ -52,7 +49,7 @@ pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
 
 /// The response, if `frame` asks for a list that tools collect from every broker: they would wait for this one until
 /// they give up. A controller has no groups, transactions or replicas.
-fn empty_list(frame: &[u8]) -> Option<BytesMut> {
+pub(super) fn empty_list(frame: &[u8]) -> Option<BytesMut> {
     fn empty<R: Encodable + HeaderVersion + Message>(
         list: &R,
         version: i16,

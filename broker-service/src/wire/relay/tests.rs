@@ -34,18 +34,24 @@ impl Service for Controller {
             other => panic!("{}", other.name()),
         }
     }
-
-    fn allows(&self, _: &Caller, action: Action<'_>) -> bool {
-        action.name != "forbidden"
-    }
 }
 
-struct One(u16);
+/// The only broker.
+struct One {
+    port: u16,
+    authorizes_by_host: bool,
+}
+
+impl One {
+    fn at(port: u16) -> Self {
+        Self { port, authorizes_by_host: false }
+    }
+}
 
 #[async_trait]
 impl Neighbours for One {
     async fn connect(&self) -> Result<Neighbour, String> {
-        let stream = TcpStream::connect(("127.0.0.1", self.0)).await.map_err(|_| "there is no broker")?;
+        let stream = TcpStream::connect(("127.0.0.1", self.port)).await.map_err(|_| "there is no broker")?;
         Ok(Neighbour { id: NodeId(1), stream: Box::new(stream) })
     }
 
@@ -55,6 +61,10 @@ impl Neighbours for One {
 
     fn has_better(&self, _: NodeId) -> bool {
         false
+    }
+
+    fn may_authorize_by_host(&self) -> bool {
+        self.authorizes_by_host
     }
 
     async fn own_entry(&self) -> Option<MetadataResponseBroker> {
@@ -150,7 +160,7 @@ async fn a_client_is_not_told_that_the_controller_which_it_has_asked_does_not_ex
     let theirs = MetadataResponse::default().with_controller_id(1.into()).with_topics(vec![topic; LOOKED_AT_MAX / 100]);
     let mut bytes = BytesMut::new();
     theirs.encode(&mut bytes, 4).unwrap();
-    let neighbours = One(broker(move |_| Some(bytes.to_vec())).await);
+    let neighbours = One::at(broker(move |_| Some(bytes.to_vec())).await);
     let expected =
         theirs.with_controller_id(3000.into()).with_brokers(neighbours.own_entry().await.into_iter().collect());
     let (mut client, _, _relaying) = Client::of(neighbours, false);
@@ -160,7 +170,7 @@ async fn a_client_is_not_told_that_the_controller_which_it_has_asked_does_not_ex
 
 #[tokio::test]
 async fn a_controllers_business_is_answered_and_all_else_is_passed_on() {
-    let (mut client, controller, _relaying) = Client::of(One(broker(|_| None).await), false);
+    let (mut client, controller, _relaying) = Client::of(One::at(broker(|_| None).await), false);
     for version in [2, 3] {
         let answer = client.ask(&AlterPartitionRequest::default(), version).await.unwrap();
         assert!(answer.len() > 2, "ours: {answer:?}");
@@ -181,7 +191,7 @@ async fn what_there_is_to_ask_is_what_both_can_do() {
         ApiVersionsResponse::default().with_api_keys(all).encode(&mut body, 3).unwrap();
         (key == ApiVersionsRequest::KEY).then(|| body.to_vec())
     };
-    let (mut client, _, _relaying) = Client::of(One(broker(theirs).await), false);
+    let (mut client, _, _relaying) = Client::of(One::at(broker(theirs).await), false);
     let answer = client.ask(&ApiVersionsRequest::default(), 3).await.unwrap();
     let answer = ApiVersionsResponse::decode(&mut Bytes::from(answer), 3).unwrap();
     let max = |key: i16| answer.api_keys.iter().find(|api| api.api_key == key).map(|api| api.max_version);
@@ -191,7 +201,7 @@ async fn what_there_is_to_ask_is_what_both_can_do() {
 
 #[tokio::test]
 async fn while_no_broker_runs_a_client_is_disconnected_and_never_told_that_its_request_is_not_supported() {
-    let (mut client, _, relaying) = Client::of(One(0), false);
+    let (mut client, _, relaying) = Client::of(One::at(0), false);
     let answer = client.ask(&ApiVersionsRequest::default(), 3).await.unwrap();
     let answer = ApiVersionsResponse::decode(&mut Bytes::from(answer), 3).unwrap();
     let max = |key: i16| answer.api_keys.iter().find(|api| api.api_key == key).map(|api| api.max_version);
@@ -234,7 +244,7 @@ async fn a_broker_judges_the_login_and_whoever_it_lets_in_is_known_here() {
         ("SCRAM-SHA-256", &["n,,n=id,r=x,tokenauth=true,tokenauth=false", "c=biws"], 0, None),
         ("OAUTHBEARER", &["n,,auth=Bearer x"], 0, None),
     ] {
-        let (mut client, controller, relaying) = Client::of(One(broker(judge(code)).await), true);
+        let (mut client, controller, relaying) = Client::of(One::at(broker(judge(code)).await), true);
         client.ask(&SaslHandshakeRequest::default().with_mechanism(text(mechanism)), 1).await.unwrap();
         for message in messages {
             let message = Bytes::copy_from_slice(message.as_bytes());
@@ -254,10 +264,10 @@ async fn a_broker_judges_the_login_and_whoever_it_lets_in_is_known_here() {
 
 #[tokio::test]
 async fn who_sends_messages_or_finds_no_broker_is_told_by_the_end_of_the_connection() {
-    let (mut client, _, relaying) = Client::of(One(0), false);
+    let (mut client, _, relaying) = Client::of(One::at(0), false);
     assert_eq!(client.ask(&FindCoordinatorRequest::default(), 3).await, None);
     assert!(relaying.await.unwrap().unwrap_err().contains("no broker"));
-    let (mut client, _, relaying) = Client::of(One(broker(|_| None).await), false);
+    let (mut client, _, relaying) = Client::of(One::at(broker(|_| None).await), false);
     assert_eq!(client.ask(&ProduceRequest::default(), 9).await, None);
     assert!(relaying.await.unwrap().unwrap_err().contains("messages"));
 }
@@ -275,7 +285,7 @@ async fn judging(code: i16, answer: SaslAuthenticateResponse) -> One {
         }
         Some(body.to_vec())
     };
-    One(broker(judge).await)
+    One::at(broker(judge).await)
 }
 
 #[tokio::test]
@@ -310,25 +320,53 @@ async fn a_response_without_an_error_is_not_always_consent() {
 }
 
 #[tokio::test]
-async fn a_broker_checks_a_change_of_the_brokers_configs_once_all_of_it_is_allowed() {
+async fn a_broker_checks_a_change_of_the_brokers_configs_unless_it_would_need_the_clients_address() {
     use kafka_protocol::messages::IncrementalAlterConfigsRequest;
     use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
     const TOPIC: i8 = 2;
     const BROKER: i8 = 4;
-    for (resources, is_relayed) in [
-        (&[(BROKER, "")][..], true),
-        (&[(TOPIC, "orders"), (BROKER, "1")], true),
-        (&[(TOPIC, "orders")], false),
-        (&[(TOPIC, "forbidden"), (BROKER, "")], false),
+    for (resources, authorizes_by_host, is_relayed) in [
+        (&[(BROKER, "")][..], false, true),
+        (&[(TOPIC, "orders"), (BROKER, "1")], false, true),
+        (&[(TOPIC, "orders")], false, false),
+        (&[(BROKER, "")], true, false),
     ] {
         let resource = |&(code, name): &(i8, &str)| {
             AlterConfigsResource::default().with_resource_type(code).with_resource_name(text(name))
         };
         let request =
             IncrementalAlterConfigsRequest::default().with_resources(resources.iter().map(resource).collect());
-        let (mut client, controller, _relaying) = Client::of(One(broker(|_| None).await), false);
+        let (mut client, controller, _relaying) =
+            Client::of(One { port: broker(|_| None).await, authorizes_by_host }, false);
         client.ask(&request, 1).await.unwrap();
         assert_eq!(controller.0.lock().unwrap().is_empty(), is_relayed, "{resources:?}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_login_reaches_a_broker_that_may_authorize_by_host() {
+    let relayed = Arc::new(Mutex::new(Vec::new()));
+    let seen = Arc::clone(&relayed);
+    let port = broker(move |key| {
+        seen.lock().unwrap().push(key);
+        None
+    })
+    .await;
+    for (sasl, lists) in
+        [(true, &[][..]), (false, &[ApiKey::ListGroups, ApiKey::DescribeLogDirs, ApiKey::ListTransactions])]
+    {
+        let mut answered = Vec::new();
+        // Without a body, so those for a controller are invalid. More keys than Kafka has assigned.
+        for key in 0..128 {
+            let (mut client, _, _relaying) = Client::of(One { port, authorizes_by_host: true }, sasl);
+            let frame = [&10_i32.to_be_bytes()[..], &i16::to_be_bytes(key), &[0; 8]].concat();
+            client.0.write_all(&frame).await.unwrap();
+            answered.extend(client.0.read_u32().await.ok().map(|_| key));
+        }
+        let login = [ApiKey::SaslHandshake, ApiKey::ApiVersions, ApiKey::SaslAuthenticate].map(|key| key as i16);
+        assert_eq!(std::mem::take(&mut *relayed.lock().unwrap()), login);
+        answered.retain(|key| !login.contains(key));
+        assert_eq!(answered, lists.iter().map(|key| *key as i16).collect::<Vec<_>>());
     }
 }
 
@@ -373,7 +411,7 @@ async fn a_session_whose_end_the_broker_has_not_named_lasts_as_long_as_the_broke
             Some(body.to_vec())
         };
         let case = format!("{mechanism}, version {version}, {lifetime} ms");
-        let (mut client, controller, _relaying) = Client::of(One(broker(judge).await), true);
+        let (mut client, controller, _relaying) = Client::of(One::at(broker(judge).await), true);
         client.ask(&SaslHandshakeRequest::default().with_mechanism(text(mechanism)), 1).await.unwrap();
         for message in messages {
             client.ask(&SaslAuthenticateRequest::default().with_auth_bytes((*message).into()), version).await.unwrap();

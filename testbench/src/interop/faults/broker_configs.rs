@@ -32,14 +32,17 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 async fn ask_controller(cluster: &Cluster<'_>) -> Result<Vec<i16>, Failure> {
     let mut codes = Vec::new();
     for (name, value) in CHANGES {
-        let config = AlterableConfig::default()
-            .with_name(StrBytes::from_static_str(name))
-            .with_value(Some(StrBytes::from_static_str(value)));
-        let resource = AlterConfigsResource::default().with_resource_type(ConfigResourceType::Broker.code());
-        let request =
-            IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])]);
+        let request = change_of_all_brokers(name, value);
         let response = cluster.client.ask_controller(0, &request, 1).await.map_err(Failure::failed)?;
         codes.extend(response.responses.iter().map(|it| it.error_code));
     }
     Ok(codes)
+}
+
+pub(super) fn change_of_all_brokers(name: &'static str, value: &'static str) -> IncrementalAlterConfigsRequest {
+    let config = AlterableConfig::default()
+        .with_name(StrBytes::from_static_str(name))
+        .with_value(Some(StrBytes::from_static_str(value)));
+    let resource = AlterConfigsResource::default().with_resource_type(ConfigResourceType::Broker.code());
+    IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])])
 }

@@ -16,6 +16,7 @@ mod failed_disk;
 mod failing_trial;
 mod hasty_rollback;
 mod hidden_settings;
+mod host_acls;
 mod interrupted_takeover;
 mod late_topics;
 mod left_out_broker;
@@ -125,6 +126,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "unseen-topics", labels: &[], run: |run| Box::pin(late_topics::run_unseen(run)) },
     Scenario { name: "slow-election", labels: &[], run: |run| Box::pin(late_topics::run_slow_election(run)) },
     Scenario { name: "broker-configs", labels: &[], run: |run| Box::pin(broker_configs::run(run)) },
+    Scenario { name: "host-acls", labels: &[], run: |run| Box::pin(host_acls::run(run)) },
     Scenario { name: "refused-log", labels: &[], run: |run| Box::pin(refused_log::run(run)) },
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
 ];
