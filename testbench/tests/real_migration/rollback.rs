@@ -174,7 +174,7 @@ async fn a_rollback_that_was_interrupted_anywhere_is_finished_by_the_next() {
     // Killed before the multi: the copy is kept, and ZooKeeper is unchanged.
     let cluster = Cluster::seeded(95).await;
     Running::start(&cluster).await.kill().await;
-    let begun = r#"{"version":1,"begun_ms":1000,"done_ms":null,"stage":"MIGRATING","raised_to":null,"kept":[]}"#;
+    let begun = r#"{"version":1,"begun_ms":1000,"done_ms":null,"stage":"MIGRATING","raised_to":null,"voters":[3000],"kept":[]}"#;
     let file = cluster.file("data").join(ROLLBACK_FILE);
     fs::write(&file, begun).unwrap();
     let refused = cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await;
