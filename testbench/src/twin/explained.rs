@@ -112,10 +112,17 @@ const EXPLANATIONS: &[Explanation] = &[
                 [TIMED_OUT, "INVALID_REPLICATION_FACTOR", "INVALID_REPLICA_ASSIGNMENT", "TOPIC_ALREADY_EXISTS"];
             let is_now = it.migrated.starts_with("OK")
                 || it.reference == TIMED_OUT && it.migrated == "INVALID_REPLICA_ASSIGNMENT";
+            // A creation that is only validated does not wait for leaders, so it used to succeed.
+            let has_single_replica = matches!(
+                when.request,
+                Some(Request::CreateTopic { assignment, validate_only: true, .. })
+                    if assignment.iter().any(|replicas| replicas.len() == 1)
+            );
+            let is_refused_now =
+                has_single_replica && it.reference.starts_with("OK") && it.migrated == "INVALID_REPLICA_ASSIGNMENT";
             when.fault.is_some()
                 && when.request.is_some_and(Request::changes_partitions)
-                && before.contains(&it.reference.as_str())
-                && is_now
+                && (before.contains(&it.reference.as_str()) && is_now || is_refused_now)
         },
     },
     Explanation {
@@ -318,6 +325,7 @@ mod tests {
             (Stage::FIRST_RESTART, false, "topic t: answer", ["OK", "NOT_CONTROLLER"], false),
             (Stage::TAKEN_OVER, true, "topic t: answer", ["INVALID_REPLICATION_FACTOR", "OK"], true),
             (Stage::TAKEN_OVER, false, "topic t: answer", ["INVALID_REPLICATION_FACTOR", "OK"], false),
+            (Stage::TAKEN_OVER, true, "topic t: answer", ["OK", "INVALID_REPLICA_ASSIGNMENT"], false),
             (Stage::TAKEN_OVER, true, "topic t: answer", ["TOPIC_AUTHORIZATION_FAILED", "OK"], false),
             (Stage::TAKEN_OVER, false, "topic t: answer", ["TOPIC_AUTHORIZATION_FAILED", "INVALID_CONFIG"], false),
             (
