@@ -8,7 +8,8 @@ use metadata_core::image::{PartitionRegistration, TopicPartition};
 use metadata_core::record::{MetadataRecord, NO_LEADER_CHANGE, PartitionChangeRecord};
 
 use super::Decided;
-use super::elections::{ClusterFitness, election, needs_new_epoch};
+use super::elections::{ClusterFitness, election, needs_new_epoch, revives_uncleanly};
+use super::partition::Fitness as _;
 use crate::error::KafkaError;
 
 /// The result for every replica of a request, in its order.
@@ -66,7 +67,12 @@ pub fn assign_directories(
             }
         }));
     }
-    let elected = changed.iter().filter_map(|(place, now)| election(fitness, unclean, *place, now));
+    let elected = changed.iter().filter_map(|(place, now)| {
+        let before = image.topics().partition(place.topic_id, place.partition)?;
+        // A new, empty replica reports its directory too, and must not become the leader for that.
+        let has_returned = !fitness.of_partition(before).may_lead(broker);
+        election(fitness, unclean, *place, now).filter(|change| has_returned || !revives_uncleanly(now, change))
+    });
     decided.records.extend(elected.map(MetadataRecord::from));
     Ok(decided)
 }
@@ -128,6 +134,18 @@ mod tests {
         let raised = |number| found(&after, number).leader_epoch.0 - found(&before, number).leader_epoch.0;
         assert_eq!((raised(0), raised(2)), (1, 0), "broker 2 leads the other, and reads the log");
         assert_eq!(found(&after, 0).leader, Some(NodeId(1)));
+    }
+
+    #[test]
+    fn only_a_replica_that_works_again_is_a_reason_for_an_unclean_election() {
+        for (before, leader) in [(DirectoryId::UNASSIGNED, None), (DirectoryId::LOST, Some(NodeId(2)))] {
+            let mut offline = partition(0, &[9, 2], &[9], -1);
+            offline.directories = vec![DirectoryId::UNASSIGNED, before];
+            let image = then(&cluster(), &[offline.into()]);
+            let fitness = ClusterFitness { image: &image, in_zookeeper: None };
+            let decided = assign_directories(&fitness, true, NodeId(2), BrokerEpoch(2), &[(directory(7), place(0))]);
+            assert_eq!(found(&then(&image, &decided.unwrap().records), 0).leader, leader, "{before:?}");
+        }
     }
 
     #[test]

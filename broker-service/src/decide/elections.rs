@@ -109,7 +109,7 @@ fn is_online(directory: DirectoryId, told: &[DirectoryId]) -> bool {
 
 /// Most partitions need no change. To find that out for a million of them whenever a broker comes or goes, each broker
 /// is examined only once: this has the brokers that may stay, with the directories that they have reported.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 struct Staying(BTreeMap<NodeId, Vec<DirectoryId>>);
 
 impl Staying {
@@ -169,13 +169,16 @@ pub fn raises_epoch_for_old_brokers(image: &MetadataImage) -> bool {
 /// Whether elections may be due in `after` that were not in `before`: brokers or the migration's state have changed, or a
 /// config that allows an unclean election was set (`KafkaController.processTopicUncleanLeaderElectionEnable`).
 pub fn may_need_elections(before: &MetadataImage, after: &MetadataImage) -> bool {
-    let unclean_changed = before.configs().diff(after.configs()).any(|change| match change {
-        DiffItem::Add(_, configs) | DiffItem::Remove(_, configs) => configs.0.contains_key(UNCLEAN),
-        DiffItem::Update { old: (_, old), new: (_, new) } => old.0.get(UNCLEAN) != new.0.get(UNCLEAN),
-    });
-    unclean_changed
+    has_unclean_config_changed(before, after)
         || !before.cluster().brokers().eq(after.cluster().brokers())
         || before.zk_migration_state() != after.zk_migration_state()
+}
+
+fn has_unclean_config_changed(before: &MetadataImage, after: &MetadataImage) -> bool {
+    before.configs().diff(after.configs()).any(|change| match change {
+        DiffItem::Add(_, configs) | DiffItem::Remove(_, configs) => configs.0.contains_key(UNCLEAN),
+        DiffItem::Update { old: (_, old), new: (_, new) } => old.0.get(UNCLEAN) != new.0.get(UNCLEAN),
+    })
 }
 
 /// The changes that are due, in the order of the partitions, at most `max` of them. `unclean` is as in
@@ -192,13 +195,32 @@ pub struct Elections {
     staying: Staying,
     /// The partitions of `seen` that have no leader, have a replica in the ISR that may not stay, or are being reassigned.
     unsettled: BTreeSet<TopicPartition>,
+    /// The brokers of `seen` that may lead.
+    electable: BTreeSet<NodeId>,
+    /// Whether partitions that already have no leader may get an unclean one. It holds until nothing more is due.
+    reconsiders_leaderless: bool,
 }
 
 impl Elections {
-    /// The same as [`elections`], whichever images it has seen before, and whether or not their changes were made.
+    /// Lets the next [`due`](Self::due) elect unclean leaders for partitions without one, although nothing has changed.
+    pub fn reconsider_leaderless(&mut self) {
+        self.reconsiders_leaderless = true;
+    }
+
+    /// The same as [`elections`], whichever images it has seen before, and whether or not their changes were made, with
+    /// one exception.
+    ///
+    /// A partition that already has no leader gets an unclean one only when ZooKeeper's controller would elect it: at the
+    /// first call, when a broker has come or gone, and when the config has changed
+    /// (`PartitionStateMachine.triggerOnlinePartitionStateChange`). Otherwise an empty replica that a reassignment has
+    /// added would win just when the broker with the messages registers again, and that one would drop them.
     pub fn due(&mut self, fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
         let (topics, staying) = (fitness.image.topics(), Staying::of(fitness));
         let now = |place: &TopicPartition| topics.partition(place.topic_id, place.partition);
+        let electable = staying.0.keys().copied().filter(|id| fitness.may_lead(*id)).collect();
+        self.reconsiders_leaderless |= staying != self.staying
+            || electable != self.electable
+            || self.seen.as_ref().is_none_or(|seen| has_unclean_config_changed(seen, fitness.image));
         match self.seen.replace(fitness.image.clone()) {
             Some(seen) if !seen.topics().is_empty() && staying.includes(&self.staying) => {
                 self.unsettled.extend(topics.partitions_changed_since(seen.topics()));
@@ -209,10 +231,21 @@ impl Elections {
                 self.unsettled = unsettled.map(|(place, _)| place).collect();
             }
         }
-        self.staying = staying;
-        let due = self.unsettled.iter().filter_map(|place| election(fitness, unclean, *place, now(place)?));
-        due.map(MetadataRecord::from).take(max).collect()
+        (self.staying, self.electable) = (staying, electable);
+        let due = self.unsettled.iter().filter_map(|place| {
+            let now = now(place)?;
+            let change = election(fitness, unclean, *place, now)?;
+            (self.reconsiders_leaderless || !revives_uncleanly(now, &change)).then_some(change)
+        });
+        let due: Vec<_> = due.map(MetadataRecord::from).take(max).collect();
+        self.reconsiders_leaderless &= !due.is_empty();
+        due
     }
+}
+
+/// Whether `change` gives a partition without a leader one that is not in sync.
+pub(super) fn revives_uncleanly(now: &PartitionRegistration, change: &PartitionChangeRecord) -> bool {
+    now.leader.is_none() && now.replicas.contains(&change.leader) && !now.isr.contains(&change.leader)
 }
 
 /// The change that is due in one partition, whose current state is `now`.

@@ -143,8 +143,13 @@ impl Partitions {
     /// this controller leads. Runs until the log has stopped.
     pub(super) async fn watch(&self) {
         let mut there = self.migration.brokers_in_zookeeper();
-        let mut elections = Mutex::default();
+        let mut elections = Mutex::<Elections>::default();
+        let mut last_periodic_look = tokio::time::Instant::now();
         while let Ok(now) = self.log.leadership(None).await {
+            if last_periodic_look.elapsed() >= self.unclean.look_every {
+                last_periodic_look = tokio::time::Instant::now();
+                elections.get_mut().unwrap_or_else(PoisonError::into_inner).reconsider_leaderless();
+            }
             let image = self.log.image();
             // Changes from here on count as new.
             there.mark_unchanged();
@@ -159,6 +164,7 @@ impl Partitions {
             };
             // More changes may be due than one append can hold.
             let Some(look_again) = look_again else { continue };
+            let look_again = look_again.min(self.unclean.look_every.saturating_sub(last_periodic_look.elapsed()));
             if self.news(now, &image, &ended, &mut there, look_again).await.is_err() {
                 return;
             }

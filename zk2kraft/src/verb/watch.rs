@@ -238,7 +238,8 @@ mod on_files {
             DataDir::prepare(&data_dir, NodeId(id), "c", MetadataVersion::LATEST_PRODUCTION).unwrap();
             data_dir
         });
-        let seal = r#"{"version":1,"begun_ms":1,"done_ms":2,"stage":"MIGRATING","raised_to":8,"voters":[3000],"kept":[]}"#;
+        let seal =
+            r#"{"version":1,"begun_ms":1,"done_ms":2,"stage":"MIGRATING","raised_to":8,"voters":[3000],"kept":[]}"#;
         std::fs::write(sealed.join(ROLLBACK_FILE), seal).unwrap();
         assert!(!is_rolled_back(&ControllersArgs::here(&down)).unwrap());
         for data_dir in [sealed, outer.path().to_owned()] {

@@ -152,6 +152,35 @@ fn unclean_leaders_are_for_topics_that_say_so() {
     assert_eq!((by_file(&lost), by_file(&then(&lost, &[unclean(2, "orders", "false")]))), (1, 0));
 }
 
+/// Found by the twin (seed 107): broker 1 has the only copy and is down, and a reassignment adds broker 2.
+#[test]
+fn an_empty_replica_is_elected_only_when_zookeepers_controller_would_elect_it() {
+    let setup = [fenced(1, true), unclean(2, "orders", "true"), partition(0, &[1], &[1], -1).into()];
+    let offline = then(&cluster(ZkMigrationState::Migration), &setup);
+    let moving = PartitionRecord { adding_replicas: ids(&[2]), ..partition(0, &[1, 2], &[1], -1) };
+    let registered = RegisterBrokerRecord { fenced: true, broker_epoch: BrokerEpoch(99), ..broker(1) };
+    for (event, records, is_periodic, leader) in [
+        ("nothing", vec![], false, None),
+        ("broker 1 registers again", vec![registered.into()], false, None),
+        ("broker 1 is back", vec![fenced(1, false)], false, Some(1)),
+        ("another broker goes", vec![fenced(3, true)], false, Some(2)),
+        ("another broker comes", vec![broker(4).into()], false, Some(2)),
+        ("the config is set", vec![unclean(4, "", "true")], false, Some(2)),
+        ("the periodic check", vec![], true, Some(2)),
+    ] {
+        let mut elections = Elections::default();
+        assert_eq!(elections.due(&ClusterFitness { image: &offline, in_zookeeper: None }, false, 9), []);
+        let image = then(&then(&offline, &[moving.clone().into()]), &records);
+        if is_periodic {
+            elections.reconsider_leaderless();
+        }
+        let fitness = ClusterFitness { image: &image, in_zookeeper: None };
+        let due = elections.due(&fitness, false, 9);
+        assert_eq!(leads(&then(&image, &due), 0).0, leader.map(NodeId), "{event}");
+        assert_eq!(elections.due(&fitness, false, 9), due, "{event}: the first attempt was not written");
+    }
+}
+
 #[test]
 fn no_more_than_fit_into_an_append_at_once() {
     let before = then(&cluster(ZkMigrationState::None), &[fenced(2, true)]);
