@@ -44,6 +44,7 @@ pub mod codec;
 pub mod contract;
 pub mod controllers;
 pub mod error;
+pub mod foreign_text;
 pub mod give_back;
 pub mod id;
 pub mod image;

@@ -463,6 +463,10 @@ impl Service for BrokerService {
             },
         }
     }
+
+    fn has_cluster_action(&self, caller: &Caller) -> bool {
+        self.admin.allows(caller, &Action::on_cluster(Operation::ClusterAction))
+    }
 }
 
 fn now() -> TimestampMs {

@@ -1,21 +1,21 @@
 //! One connection, from its first request to its end.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
+use connection_slots::Slot;
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::Request as _;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
-use super::api::{Heading, NoRequest, Request, Response, advertised, asked_by};
-use super::frame::{framed, next_frame};
+use super::api::{Asker, Heading, NoRequest, Request, Response, advertised, asked_by};
+use super::frame::{FrameStart, framed};
+use super::lanes::{Lanes, Standing};
 use super::login::{OwnLogin, log_in};
-use super::places::Place;
 use crate::error::KafkaError;
 use crate::principal::Principal;
 
@@ -41,6 +41,10 @@ pub trait Service: Send + Sync + 'static {
     /// Returns the response to a request of this `version`. It must have the same type as the request; otherwise the
     /// connection is closed.
     async fn answer(&self, caller: &Caller, request: Request, version: i16) -> Response;
+
+    /// Whether the caller may act for the cluster, as brokers do. Such clients keep their connections when the listener is
+    /// full, and their requests don't wait for those of others. It is asked before each request, so it must be cheap.
+    fn has_cluster_action(&self, caller: &Caller) -> bool;
 }
 
 /// The transport of a connection.
@@ -51,47 +55,78 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 /// The requests and responses of a connection, one at a time.
 pub(super) struct Exchange<'a, S> {
     pub(super) stream: S,
+    pub(super) address: SocketAddr,
     pub(super) idle_max: Duration,
-    pub(super) place: &'a Place,
+    pub(super) slot: &'a Slot,
+    pub(super) lanes: &'a Lanes,
+    pub(super) service: &'a dyn Service,
+}
+
+/// A frame that has arrived, without its length.
+pub(super) struct Frame<'a> {
+    pub(super) bytes: Bytes,
+    pub(super) asker: Option<Asker>,
+    pub(super) permit: Permit<'a>,
+}
+
+/// A request's share of its lane.
+pub(super) struct Permit<'a> {
+    standing: Standing,
+    _held: Option<SemaphorePermit<'a>>,
 }
 
 /// A request that waits for its response.
 pub(super) struct PendingRequest<'a> {
     pub(super) heading: Heading,
     pub(super) request: Request,
-    /// Held until the response is ready, if the request is large.
-    pub(super) room: Option<SemaphorePermit<'a>>,
+    pub(super) permit: Permit<'a>,
 }
 
 impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
+    /// The next frame; `None` at the end of the connection. `caller` is `None` before the login.
+    ///
+    /// # Errors
+    /// It is too large, or did not arrive in time.
+    pub(super) async fn next_frame(&mut self, caller: Option<&Caller>) -> Result<Option<Frame<'a>>, String> {
+        let start = FrameStart::read(&mut self.stream, self.idle_max).await.map_err(|error| error.to_string())?;
+        let Some(start) = start else { return Ok(None) };
+        let (length, asker) = (start.length, asked_by(&start.key));
+        let standing =
+            caller.map_or(Standing::Stranger, |it| Standing::of_user(self.service.has_cluster_action(it), asker));
+        self.slot.note_request();
+        if standing.has_cluster_action() && matches!(asker, Some(Asker::Brokers | Asker::BrokersForClients)) {
+            self.slot.protect();
+        }
+        // A broker takes its permit last, because its connection may be cut in the middle of a request while others wait.
+        let is_broker = standing == Standing::Broker;
+        let early = if is_broker { None } else { self.lanes.permit(standing, length).await };
+        let bytes = start.finish(&mut self.stream).await.map_err(|error| error.to_string())?;
+        let held = if is_broker { self.lanes.permit(standing, length).await } else { early };
+        self.lanes.wait_for_turn(standing).await;
+        Ok(Some(Frame { bytes, asker, permit: Permit { standing, _held: held } }))
+    }
+
     /// The next request; `None` at the end of the connection.
     ///
     /// # Errors
     /// The request can't be answered, or none arrived in time.
-    pub(super) async fn next(&mut self) -> Result<Option<PendingRequest<'a>>, String> {
-        self.next_after(|_| None).await
+    pub(super) async fn next(&mut self, caller: Option<&Caller>) -> Result<Option<PendingRequest<'a>>, String> {
+        self.next_after(caller, |_| None).await
     }
 
     /// As [`Self::next`], but frames for which `at_once` has a response are answered with it, and skipped.
     pub(super) async fn next_after(
         &mut self,
+        caller: Option<&Caller>,
         at_once: fn(&[u8]) -> Option<BytesMut>,
     ) -> Result<Option<PendingRequest<'a>>, String> {
-        loop {
-            let frame = match next_frame(&mut self.stream, self.idle_max).await {
-                Ok(Some(frame)) => frame,
-                Ok(None) => return Ok(None),
-                Err(error) => return Err(error.to_string()),
-            };
-            let asker = asked_by(&frame);
-            self.place.heard(asker);
-            if let Some(answer) = at_once(&frame) {
+        while let Some(Frame { bytes, permit, .. }) = self.next_frame(caller).await? {
+            if let Some(answer) = at_once(&bytes) {
                 self.hand(&answer).await?;
                 continue;
             }
-            let room = self.place.room_for(frame.len(), asker).await;
-            match Request::read(frame) {
-                Ok((heading, request)) => return Ok(Some(PendingRequest { heading, request, room })),
+            match Request::read(bytes) {
+                Ok((heading, request)) => return Ok(Some(PendingRequest { heading, request, permit })),
                 Err(NoRequest::ApiVersions { correlation_id, .. }) => {
                     let heading = Heading { version: 0, correlation_id, client_id: String::new() };
                     self.answer(&heading, &Response::ApiVersions(unsupported())).await?;
@@ -99,6 +134,20 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
                 Err(error) => return Err(error.to_string()),
             }
         }
+        Ok(None)
+    }
+
+    /// Has the service answer a request, and sends the response.
+    ///
+    /// # Errors
+    /// As [`Self::answer`].
+    pub(super) async fn serve(&mut self, caller: &mut Caller, pending: PendingRequest<'a>) -> Result<(), String> {
+        let PendingRequest { heading, request, permit } = pending;
+        caller.client_id.clone_from(&heading.client_id);
+        let frame = encode(&heading, &self.service.answer(caller, request, heading.version).await)?;
+        // Responses that are not read take memory too. But a broker that was cut off must not hold up other brokers.
+        let _permit = Some(permit).filter(|it| !it.standing.has_cluster_action());
+        self.send(&frame).await
     }
 
     /// Sends a response.
@@ -106,8 +155,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
     /// # Errors
     /// It can't be encoded, or the client does not accept it.
     pub(super) async fn answer(&mut self, heading: &Heading, answer: &Response) -> Result<(), String> {
-        let frame = answer.frame(heading).map_err(|reason| format!("a response can't be encoded: {reason}"))?;
-        self.send(&frame).await
+        self.send(&encode(heading, answer)?).await
     }
 
     /// Sends a broker's response, header and body.
@@ -141,21 +189,21 @@ pub(super) async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
     mut exchange: Exchange<'_, S>,
     mut caller: Caller,
     login: Option<&OwnLogin>,
-    service: &Arc<dyn Service>,
 ) -> Result<(), String> {
     if let Some(login) = login {
-        match log_in(&mut exchange, login, &caller, service).await? {
+        match log_in(&mut exchange, login, &caller).await? {
             Some(principal) => caller.principal = principal,
             None => return Ok(()),
         }
     }
-    while let Some(PendingRequest { heading, request, room }) = exchange.next().await? {
-        caller.client_id.clone_from(&heading.client_id);
-        let answer = service.answer(&caller, request, heading.version).await;
-        drop(room);
-        exchange.answer(&heading, &answer).await?;
+    while let Some(pending) = exchange.next(Some(&caller)).await? {
+        exchange.serve(&mut caller, pending).await?;
     }
     Ok(())
+}
+
+fn encode(heading: &Heading, answer: &Response) -> Result<Bytes, String> {
+    answer.frame(heading).map_err(|reason| format!("a response can't be encoded: {reason}"))
 }
 
 /// Kafka's response to an unknown version of ApiVersions: only the versions of that request, in version 0.

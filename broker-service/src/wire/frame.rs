@@ -11,7 +11,7 @@ use tokio::time::timeout;
 /// largest request to a controller moves about ten thousand partitions.
 pub const REQUEST_BYTES_MAX: usize = 2 << 20;
 
-/// A request is complete within this time after its first byte.
+/// How long the beginning of a request may take after its first byte, and how long the rest may take.
 const REQUEST_WITHIN: Duration = Duration::from_secs(30);
 
 /// Memory is allocated in steps of this size, so that a client gets none by merely announcing a large request.
@@ -42,35 +42,55 @@ pub(crate) fn framed(encode: impl FnOnce(&mut BytesMut) -> Result<(), String>) -
     Ok(frame.freeze())
 }
 
-/// The next frame without its length; `None` at the end of the connection.
-pub(super) async fn next_frame(
-    stream: &mut (impl AsyncRead + Unpin),
-    idle_max: Duration,
-) -> Result<Option<Bytes>, FrameError> {
-    let mut length = [0; 4];
-    let first = timeout(idle_max, stream.read(&mut length[..1])).await.map_err(|_| FrameError::Idle(idle_max))?;
-    match first {
-        Ok(0) => return Ok(None),
-        // TLS ended without a close_notify. Between two requests nothing can be missing.
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
-        first => first?,
-    };
-    let rest = async {
-        stream.read_exact(&mut length[1..]).await.map_err(half)?;
-        let said = i32::from_be_bytes(length);
-        let length = usize::try_from(said).ok().filter(|length| *length <= REQUEST_BYTES_MAX);
-        let length = length.ok_or(FrameError::Length(said))?;
-        let mut frame = BytesMut::new();
-        while frame.len() < length {
-            let room = (length - frame.len()).min(CHUNK);
-            frame.reserve(room);
-            if (&mut *stream).take(room as u64).read_buf(&mut frame).await? == 0 {
-                return Err(FrameError::Half);
+/// The beginning of a frame: enough to decide whether the rest may take memory now.
+pub(super) struct FrameStart {
+    /// The size of the frame without its length, in bytes.
+    pub(super) length: usize,
+    /// Its first two bytes, which are the API key; fewer if it is shorter.
+    pub(super) key: BytesMut,
+}
+
+impl FrameStart {
+    /// Reads the beginning of the next frame; `None` at the end of the connection.
+    pub(super) async fn read(
+        stream: &mut (impl AsyncRead + Unpin),
+        idle_max: Duration,
+    ) -> Result<Option<Self>, FrameError> {
+        let mut length = [0; 4];
+        let first = timeout(idle_max, stream.read(&mut length[..1])).await.map_err(|_| FrameError::Idle(idle_max))?;
+        match first {
+            Ok(0) => return Ok(None),
+            // TLS ended without a close_notify. Between two requests nothing can be missing.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
+            first => first?,
+        };
+        let start = async {
+            stream.read_exact(&mut length[1..]).await.map_err(half)?;
+            let said = i32::from_be_bytes(length);
+            let length = usize::try_from(said).ok().filter(|length| *length <= REQUEST_BYTES_MAX);
+            let length = length.ok_or(FrameError::Length(said))?;
+            let mut key = BytesMut::zeroed(length.min(2));
+            stream.read_exact(&mut key).await.map_err(half)?;
+            Ok(Some(Self { length, key }))
+        };
+        timeout(REQUEST_WITHIN, start).await.unwrap_or(Err(FrameError::Slow))
+    }
+
+    /// Reads the rest, and returns the frame without its length.
+    pub(super) async fn finish(self, stream: &mut (impl AsyncRead + Unpin)) -> Result<Bytes, FrameError> {
+        let Self { length, key: mut frame } = self;
+        let rest = async {
+            while frame.len() < length {
+                let room = (length - frame.len()).min(CHUNK);
+                frame.reserve(room);
+                if (&mut *stream).take(room as u64).read_buf(&mut frame).await? == 0 {
+                    return Err(FrameError::Half);
+                }
             }
-        }
-        Ok(Some(frame.freeze()))
-    };
-    timeout(REQUEST_WITHIN, rest).await.unwrap_or(Err(FrameError::Slow))
+            Ok(frame.freeze())
+        };
+        timeout(REQUEST_WITHIN, rest).await.unwrap_or(Err(FrameError::Slow))
+    }
 }
 
 fn half(error: io::Error) -> FrameError {
@@ -85,6 +105,11 @@ mod tests {
     use super::*;
 
     const IDLE: Duration = Duration::from_secs(600);
+
+    async fn next_frame(stream: &mut (impl AsyncRead + Unpin), idle: Duration) -> Result<Option<Bytes>, FrameError> {
+        let Some(start) = FrameStart::read(stream, idle).await? else { return Ok(None) };
+        start.finish(stream).await.map(Some)
+    }
 
     async fn read(bytes: &[u8]) -> Result<Option<Bytes>, FrameError> {
         let mut bytes = bytes;

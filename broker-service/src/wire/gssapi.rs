@@ -8,7 +8,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::api::{Heading, Request, Response};
 use super::connection::Exchange;
-use super::login::{LOGIN_WITHIN, REFUSED_AFTER, verdict};
+use super::login::{LOGIN_WITHIN, REFUSED_AFTER, record_failed_login, verdict};
 use crate::Principal;
 use crate::convert::text;
 use crate::kerberos::{Acceptor, GSSAPI};
@@ -37,7 +37,8 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
         }
         Err(why) => Err(why),
     };
-    if user.is_err() {
+    if let Err(reason) = &user {
+        record_failed_login(exchange.address, GSSAPI, None, &reason.to_string());
         tokio::time::sleep(REFUSED_AFTER).await;
     }
     // The reason may name files and keys, which is none of a stranger's business.
@@ -50,7 +51,7 @@ async fn next_message<S: AsyncRead + AsyncWrite + Unpin>(
     exchange: &mut Exchange<'_, S>,
 ) -> Result<(Heading, Bytes), String> {
     let late = |_| format!("it did not authenticate within {} s", LOGIN_WITHIN.as_secs());
-    let asked = tokio::time::timeout(LOGIN_WITHIN, exchange.next()).await.map_err(late)??;
+    let asked = tokio::time::timeout(LOGIN_WITHIN, exchange.next(None)).await.map_err(late)??;
     let asked = asked.ok_or("it gave up its Kerberos login, as clients do that get no ticket for this host")?;
     match asked.request {
         Request::SaslAuthenticate(request) => Ok((asked.heading, request.auth_bytes)),

@@ -5,12 +5,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use connection_slots::Slots;
+use metadata_core::foreign_text::SECURITY_LOG;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 
 use super::connection::{Caller, Exchange, Service, Stream, converse};
+use super::lanes::Lanes;
 use super::login::OwnLogin;
-use super::places::{Place, Places};
 use super::relay::{Neighbours, answer_alone, relay};
 use super::security::ListenerSecurity;
 use crate::network::{Listener, Network};
@@ -21,8 +23,8 @@ use crate::principal::Principal;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListenerLimits {
     /// The most connections (inclusive): `max.connections`. A broker in KRaft mode has about five. Once the limit is
-    /// reached, a new connection replaces the one that was idle for the longest and never sent a request that only
-    /// brokers send; if there is none, it is closed at once.
+    /// reached, a new connection replaces the longest idle one of the address that has the most. A broker's is never
+    /// replaced: one on which a principal with `ClusterAction` has sent a request that only brokers send.
     pub connections_max: usize,
     /// The most connections from one address (inclusive): `max.connections.per.ip`. A new one replaces another in the
     /// same way.
@@ -115,20 +117,19 @@ impl Manner {
         &self,
         exchange: Exchange<'_, S>,
         caller: Caller,
-        service: &Arc<dyn Service>,
     ) -> Result<(), String> {
         match &self.among {
             Some(AmongNeighbours { login: ClientLogin::Certificate, neighbours }) => {
-                answer_alone(exchange, caller, None, &**service, &**neighbours).await
+                answer_alone(exchange, caller, None, &**neighbours).await
             }
             Some(AmongNeighbours { login, neighbours }) => {
                 let kerberos = match &self.security.login {
                     Some(OwnLogin::Kerberos(acceptor)) => Some(&**acceptor),
                     _ => None,
                 };
-                relay(exchange, caller, *login == ClientLogin::Sasl, kerberos, &**service, &**neighbours).await
+                relay(exchange, caller, *login == ClientLogin::Sasl, kerberos, &**neighbours).await
             }
-            None => converse(exchange, caller, self.security.login.as_ref(), service).await,
+            None => converse(exchange, caller, self.security.login.as_ref()).await,
         }
     }
 }
@@ -148,7 +149,8 @@ async fn open(
 }
 
 async fn accept(mut listener: Box<dyn Listener>, service: Arc<dyn Service>, limits: ListenerLimits, manner: Manner) {
-    let places = Arc::new(Places::default());
+    let slots = Slots::new(limits.connections_max, limits.connections_per_ip_max);
+    let lanes = Arc::<Lanes>::default();
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -163,38 +165,42 @@ async fn accept(mut listener: Box<dyn Listener>, service: Arc<dyn Service>, limi
                 continue;
             }
         };
-        match places.take(address.ip(), &limits) {
-            Ok((place, lost)) => {
-                let (service, manner) = (Arc::clone(&service), manner.clone());
+        match slots.take(address.ip()) {
+            Ok((slot, displaced)) => {
+                let (service, manner, lanes) = (Arc::clone(&service), manner.clone(), Arc::clone(&lanes));
                 connections.spawn(async move {
-                    let ended = tokio::select! {
-                        ended = serve(stream, address, &service, &manner, limits.idle_max, &place) => ended,
-                        _ = lost => Err("another connection needed its place".to_owned()),
-                    };
-                    if let Err(reason) = ended {
-                        tracing::info!(%address, reason, "closed a connection");
+                    let (idle_max, service) = (limits.idle_max, &*service);
+                    let exchange = Exchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service };
+                    tokio::select! {
+                        ended = serve(exchange, &manner) => if let Err(reason) = ended {
+                            tracing::info!(%address, reason, "closed a connection");
+                        },
+                        () = displaced => {
+                            tracing::warn!(target: SECURITY_LOG, %address, "closed a connection, because the listener is full");
+                        }
                     }
                 });
             }
-            Err(full) => tracing::warn!(%address, "refused a connection: {full}"),
+            Err(full) => tracing::warn!(
+                target: SECURITY_LOG,
+                %address,
+                "refused a connection: {full}, because they are brokers'. Raise max.connections or max.connections.per.ip"
+            ),
         }
+        // Otherwise a flood would displace new connections before they have had a turn.
+        tokio::task::yield_now().await;
     }
 }
 
 /// Returns why the connection ended, if it did not end normally.
-async fn serve(
-    stream: Box<dyn Stream>,
-    address: SocketAddr,
-    service: &Arc<dyn Service>,
-    manner: &Manner,
-    idle_max: Duration,
-    place: &Place,
-) -> Result<(), String> {
+async fn serve(exchange: Exchange<'_, Box<dyn Stream>>, manner: &Manner) -> Result<(), String> {
+    let address = exchange.address;
     let caller = |principal| Caller { address, principal, token_authenticated: false, client_id: String::new() };
     #[cfg(feature = "tls")]
     if let Some(tls) = &manner.security.tls {
-        let (stream, principal) = tls.accept(stream).await?;
-        return manner.converse(Exchange { stream, idle_max, place }, caller(principal), service).await;
+        let (stream, principal) = tls.accept(exchange.stream, address).await?;
+        let exchange = Exchange { stream: Box::new(stream) as Box<dyn Stream>, ..exchange };
+        return manner.converse(exchange, caller(principal)).await;
     }
-    manner.converse(Exchange { stream, idle_max, place }, caller(Principal::anonymous()), service).await
+    manner.converse(exchange, caller(Principal::anonymous())).await
 }

@@ -5,15 +5,17 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeResponse};
+use metadata_core::foreign_text::{SECURITY_LOG, excerpt};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 use super::api::{Request, Response};
-use super::connection::{Caller, Exchange, PendingRequest, Service};
+use super::connection::{Caller, Exchange, PendingRequest};
 use crate::Secret;
 use crate::convert::text;
 use crate::error::KafkaError;
@@ -60,6 +62,12 @@ impl PlainUsers {
         self.0.keys().map(String::as_str)
     }
 
+    /// The user that this message names, if there is such a user.
+    fn known_name(&self, message: &[u8]) -> Option<&str> {
+        let name = message.split(|byte| *byte == 0).nth(1)?;
+        self.names().find(|known| known.as_bytes() == name)
+    }
+
     /// The user who sent this message (RFC 4616), or why it is refused.
     fn who(&self, message: &[u8]) -> Result<&str, &'static str> {
         let message = str::from_utf8(message).map_err(|_| "the message is not text")?;
@@ -77,6 +85,12 @@ impl PlainUsers {
     }
 }
 
+/// Logs a failed login. `user` must not be text that a client has typed unchecked, because it may be a misplaced password.
+pub(super) fn record_failed_login(address: SocketAddr, mechanism: &str, user: Option<&str>, reason: &str) {
+    let (mechanism, reason) = (excerpt(mechanism), excerpt(reason));
+    tracing::warn!(target: SECURITY_LOG, %address, mechanism, user, reason, "authentication failed");
+}
+
 /// Compares in constant time.
 fn is_same(known: &str, given: &str) -> bool {
     const LABEL: &[u8] = b"password";
@@ -91,19 +105,18 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
     exchange: &mut Exchange<'_, S>,
     login: &OwnLogin,
     stranger: &Caller,
-    service: &Arc<dyn Service>,
 ) -> Result<Option<Principal>, String> {
     let talking = async {
         let mut agreed = false;
-        while let Some(PendingRequest { heading, request, room }) = exchange.next().await? {
+        while let Some(PendingRequest { heading, request, permit }) = exchange.next(None).await? {
             let answer = match &request {
-                Request::ApiVersions(_) => service.answer(stranger, request, heading.version).await,
+                Request::ApiVersions(_) => exchange.service.answer(stranger, request, heading.version).await,
                 Request::SaslHandshake(wanted) if !agreed => {
                     let mechanism = if matches!(login, OwnLogin::Plain(_)) { PLAIN } else { GSSAPI };
                     agreed = *wanted.mechanism == *mechanism;
                     if agreed && let OwnLogin::Kerberos(acceptor) = login {
-                        // A stranger must not keep the room for large requests while the login waits for it.
-                        drop(room);
+                        // A stranger must not keep a permit while the login waits for another one.
+                        drop(permit);
                         return super::gssapi::log_in(exchange, &heading, acceptor).await.map(Some);
                     }
                     let code = if agreed { 0 } else { KafkaError::UnsupportedSaslMechanism.code() };
@@ -115,7 +128,8 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
                     if agreed && let OwnLogin::Plain(users) = login =>
                 {
                     let who = users.who(auth_bytes);
-                    if who.is_err() {
+                    if let Err(reason) = who {
+                        record_failed_login(exchange.address, PLAIN, users.known_name(auth_bytes), reason);
                         tokio::time::sleep(REFUSED_AFTER).await;
                     }
                     exchange.answer(&heading, &Response::SaslAuthenticate(verdict(who))).await?;

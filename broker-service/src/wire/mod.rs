@@ -7,9 +7,9 @@ mod envelope;
 mod frame;
 mod gssapi;
 mod guard;
+mod lanes;
 mod listener;
 mod login;
-mod places;
 #[cfg(feature = "tls")]
 mod principal_rules;
 mod relay;

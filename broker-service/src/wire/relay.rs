@@ -31,14 +31,17 @@ pub(super) use self::alone::answer_alone;
 use self::alone::empty_list;
 use self::login::{Login, SessionEnd};
 use super::api::{Asker, Request, Response, advertised, asked_by, read_api_versions};
-use super::connection::{Caller, Exchange, Service, Stream};
-use super::frame::next_frame;
+use super::connection::{Caller, Exchange, Frame, PendingRequest, Stream};
+use super::login::record_failed_login;
 use crate::Principal;
 use crate::kerberos::{Acceptor, GSSAPI};
 
 /// The most of a response that is examined. Those to SaslAuthenticate and ApiVersions have a few hundred bytes, and a
 /// list of brokers some dozens for each.
-const LOOKED_AT_MAX: usize = 1 << 20;
+const LOOKED_AT_MAX: usize = 256 << 10;
+
+/// How long a broker may take to accept a request, which holds its permit until then.
+const ACCEPTED_WITHIN: Duration = Duration::from_secs(30);
 
 /// How long a broker may take to show that a session lasts. If it is paused, the client has to connect and authenticate again.
 const SESSION_CHECK_MAX: Duration = Duration::from_secs(10);
@@ -175,7 +178,6 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     mut caller: Caller,
     sasl: bool,
     kerberos: Option<&Acceptor>,
-    service: &dyn Service,
     neighbours: &dyn Neighbours,
 ) -> Result<(), String> {
     let mut beyond: Option<Neighbour> = None;
@@ -183,11 +185,10 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     let mut versions = None;
     let mut has_assumed_versions = false;
     loop {
-        let frame = next_frame(&mut exchange.stream, exchange.idle_max).await.map_err(|error| error.to_string())?;
-        let Some(frame) = frame else { return Ok(()) };
-        let asker = asked_by(&frame);
-        exchange.place.heard(asker);
-        let room = exchange.place.room_for(frame.len(), asker).await;
+        let has_logged_in = login.identify(&mut caller, neighbours) || !sasl;
+        let frame = exchange.next_frame(Some(&caller).filter(|_| has_logged_in)).await?;
+        let Some(Frame { bytes: frame, asker, permit }) = frame else { return Ok(()) };
+        // A token's owner may have become known during the wait.
         let known = login.identify(&mut caller, neighbours) || !sasl;
         let may_relay = asker == Some(Asker::Anybody) || !neighbours.may_authorize_by_host();
         if business(&frame, known) == Business::Controller {
@@ -207,10 +208,8 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             if !has_session {
                 return Err("its session has ended, and it has not authenticated again".to_owned());
             }
-            caller.client_id.clone_from(&heading.client_id);
             if !(may_relay && changes_brokers_configs(&request)) {
-                let answer = service.answer(&caller, request, heading.version).await;
-                exchange.answer(&heading, &answer).await?;
+                exchange.serve(&mut caller, PendingRequest { heading, request, permit }).await?;
                 continue;
             }
         }
@@ -228,14 +227,14 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         if beyond.as_ref().is_some_and(|beyond| neighbours.has_better(beyond.id)) {
             return Ok(());
         }
-        let asked = Request::read(frame.clone()).ok().filter(|_| asker == Some(Asker::Anybody));
+        let asked = (asker == Some(Asker::Anybody)).then(|| Request::read(frame.clone()).ok()).flatten();
         if let (Some(acceptor), Some((heading, Request::SaslHandshake(wanted)))) = (kerberos, &asked)
             && *wanted.mechanism == *GSSAPI
         {
-            drop((beyond, room));
+            drop((beyond, permit, frame));
             caller.principal = super::gssapi::log_in(&mut exchange, heading, acceptor).await?;
             caller.token_authenticated = false;
-            return answer_alone(exchange, caller, versions, service, neighbours).await;
+            return answer_alone(exchange, caller, versions, neighbours).await;
         }
         if has_assumed_versions {
             // A broker that has come since may not support the version that the client has chosen.
@@ -255,38 +254,46 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             },
         };
         let connected = beyond.insert(connected);
-        connected
-            .send(&frame)
-            .await
-            .map_err(|error| format!("broker {} did not accept a request: {error}", connected.id))?;
-        match asked {
-            Some((heading, Request::ApiVersions(_))) => {
-                let answer = connected.answer().await?;
-                match read_api_versions(&answer, heading.version) {
-                    Some(theirs) => {
-                        versions = Some(theirs.clone());
-                        exchange.answer(&heading, &Response::ApiVersions(with_ours(theirs))).await?;
+        let id = connected.id;
+        let sent = timeout(ACCEPTED_WITHIN, connected.send(&frame)).await.unwrap_or_else(|late| Err(late.into()));
+        sent.map_err(|error| format!("broker {id} did not accept a request: {error}"))?;
+        let idle_max = exchange.idle_max;
+        let responding = async {
+            match asked {
+                Some((heading, Request::ApiVersions(_))) => {
+                    let answer = connected.answer().await?;
+                    let Some(theirs) = read_api_versions(&answer, heading.version) else {
+                        return exchange.hand(&answer).await;
+                    };
+                    versions = Some(theirs.clone());
+                    exchange.answer(&heading, &Response::ApiVersions(with_ours(theirs))).await
+                }
+                Some((heading, request)) => {
+                    let answer = connected.answer().await?;
+                    if let Some(mechanism) = login.refused_mechanism(&request, heading.version, &answer) {
+                        record_failed_login(exchange.address, mechanism, None, &format!("broker {id} has refused it"));
                     }
-                    None => exchange.hand(&answer).await?,
+                    login = std::mem::take(&mut login).after(&request, heading.version, &answer, neighbours).await?;
+                    exchange.hand(&answer).await
+                }
+                None => {
+                    login.passed_unread(&frame);
+                    let version = metadata_version(&frame);
+                    // The response takes little memory, however long the broker or the client take with it.
+                    drop((frame, permit));
+                    let own = match version {
+                        Some(version) => neighbours.own_entry().await.map(|own| (version, own)),
+                        None => None,
+                    };
+                    let looked_at = if own.is_some() { LOOKED_AT_MAX } else { 0 };
+                    let edit =
+                        |start: &Bytes| own.and_then(|(version, own)| listing::with_controller(start, version, &own));
+                    connected.hand_answer(&mut exchange.stream, looked_at, edit).await
                 }
             }
-            Some((heading, request)) => {
-                let answer = connected.answer().await?;
-                login = login.after(&request, heading.version, &answer, neighbours).await?;
-                exchange.hand(&answer).await?;
-            }
-            None => {
-                login.passed_unread(&frame);
-                let own = match metadata_version(&frame) {
-                    Some(version) => neighbours.own_entry().await.map(|own| (version, own)),
-                    None => None,
-                };
-                let looked_at = if own.is_some() { LOOKED_AT_MAX } else { 0 };
-                let edit =
-                    |start: &Bytes| own.and_then(|(version, own)| listing::with_controller(start, version, &own));
-                connected.hand_answer(&mut exchange.stream, looked_at, edit).await?;
-            }
-        }
+        };
+        let late = |_| format!("a response of broker {id} was not relayed within {} s", idle_max.as_secs());
+        timeout(idle_max, responding).await.map_err(late)??;
     }
 }
 

@@ -1,6 +1,7 @@
 //! TLS at a listener, with or without client certificates.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::server::TlsStream;
 
+use super::login::record_failed_login;
 use super::principal_rules::PrincipalRules;
 use super::security::{ClientCertificates, ListenerFiles};
 use super::subject::subject;
@@ -98,14 +100,22 @@ impl ListenerTls {
     pub(super) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         plain: S,
+        address: SocketAddr,
     ) -> std::result::Result<(TlsStream<S>, Principal), String> {
         let stream = match timeout(HANDSHAKE_WITHIN, self.acceptor.now().accept(plain)).await {
             Ok(Ok(stream)) => stream,
-            Ok(Err(error)) => return Err(format!("its TLS handshake failed: {error}")),
+            Ok(Err(error)) => {
+                // Other kinds mean that the client has gone, as a load balancer's probe does.
+                if error.kind() == std::io::ErrorKind::InvalidData {
+                    record_failed_login(address, "TLS", None, &error.to_string());
+                }
+                return Err(format!("its TLS handshake failed: {error}"));
+            }
             Err(_) => return Err(format!("its TLS handshake did not finish within {} s", HANDSHAKE_WITHIN.as_secs())),
         };
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let principal = shown.map(|certificate| named(certificate, &self.rules)).transpose()?;
+        let principal = shown.map(|certificate| named(certificate, &self.rules)).transpose();
+        let principal = principal.inspect_err(|reason| record_failed_login(address, "TLS", None, reason))?;
         let principal = principal.unwrap_or_else(Principal::anonymous);
         Ok((stream, principal))
     }
@@ -136,7 +146,7 @@ mod tests {
         for begun in [&b""[..], &[0x16, 3, 1, 0x0f, 0xff, 1, 0, 0, 9]] {
             let (ours, mut theirs) = tokio::io::duplex(64);
             tokio::io::AsyncWriteExt::write_all(&mut theirs, begun).await.unwrap();
-            let reason = tls.accept(ours).await.map(|_| ()).unwrap_err();
+            let reason = tls.accept(ours, ([127, 0, 0, 1], 1).into()).await.map(|_| ()).unwrap_err();
             assert!(reason.contains("did not finish within 10 s"), "{reason}");
             assert_eq!(theirs.read(&mut [0; 8]).await.unwrap(), 0, "it is closed");
         }

@@ -34,6 +34,10 @@ impl Service for Witness {
         self.0.send(caller.principal.to_string()).unwrap();
         Response::ApiVersions(ApiVersionsResponse::default())
     }
+
+    fn has_cluster_action(&self, _: &Caller) -> bool {
+        false
+    }
 }
 
 struct Listening {

@@ -34,6 +34,10 @@ impl Service for Nobody {
     async fn answer(&self, _: &Caller, request: Request, _: i16) -> Response {
         panic!("{} is not for brokers", request.name())
     }
+
+    fn has_cluster_action(&self, _: &Caller) -> bool {
+        false
+    }
 }
 
 struct OneBroker {

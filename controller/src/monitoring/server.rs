@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use connection_slots::Slots;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::CONTENT_TYPE;
@@ -15,7 +16,6 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use metadata_core::record::ZkMigrationState;
 use prometheus_client::encoding::prometheus_text;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
@@ -25,8 +25,10 @@ use crate::Controller;
 use crate::control::Reporter;
 use crate::failure::Failure;
 
-/// How many connections are served at a time; further ones wait.
-const CONNECTIONS_MAX: usize = 16;
+/// How many connections are served at a time; a further one displaces another.
+const CONNECTIONS_MAX: usize = 128;
+/// The most bytes of a request's line and headers.
+const REQUEST_BYTES_MAX: usize = 16 * 1024;
 /// A connection is closed after this time, answered or not.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 /// How often the totals are recorded, and the scrapers looked at.
@@ -45,6 +47,8 @@ struct Answering {
     controller: Arc<Controller>,
     started: Instant,
     rates: Mutex<Rates>,
+    /// Held while the metrics are read, so that a flood of scrapes keeps only one core busy.
+    reading_turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl MonitoringServer {
@@ -55,7 +59,12 @@ impl MonitoringServer {
     pub async fn start(address: &str, controller: Arc<Controller>) -> std::io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
-        let answering = Arc::new(Answering { controller, started: Instant::now(), rates: Mutex::default() });
+        let answering = Arc::new(Answering {
+            controller,
+            started: Instant::now(),
+            rates: Mutex::default(),
+            reading_turn: Arc::default(),
+        });
         let mut running = JoinSet::new();
         running.spawn(Arc::clone(&answering).observe());
         running.spawn(accept(listener, answering));
@@ -82,18 +91,23 @@ impl Controller {
 }
 
 async fn accept(listener: TcpListener, answering: Arc<Answering>) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let slots = Slots::new(CONNECTIONS_MAX, CONNECTIONS_MAX);
     let mut connections = JoinSet::new();
-    while let Ok(place) = Arc::clone(&places).acquire_owned().await {
+    loop {
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, client)) => {
-                let answering = Arc::clone(&answering);
+                // No slot is protected, so there is always one.
+                let Ok((slot, displaced)) = slots.take(client.ip()) else { continue };
+                let conversation = timeout(ANSWERED_WITHIN, converse(stream, client.ip(), Arc::clone(&answering)));
                 connections.spawn(async move {
-                    if timeout(ANSWERED_WITHIN, converse(stream, client.ip(), answering)).await.is_err() {
-                        tracing::debug!("a client that asked for metrics took too long");
+                    tokio::select! {
+                        ended = conversation => if ended.is_err() {
+                            tracing::debug!("a client that asked for metrics took too long");
+                        },
+                        () = displaced => tracing::debug!("a client that asked for metrics was displaced"),
                     }
-                    drop(place);
+                    drop(slot);
                 });
             }
             Err(error) => {
@@ -112,6 +126,7 @@ async fn converse(stream: TcpStream, client: IpAddr, answering: Arc<Answering>) 
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .keep_alive(false)
+        .max_buf_size(REQUEST_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), service)
         .await;
     if let Err(error) = connection {
@@ -142,7 +157,9 @@ impl Answering {
         match request.uri().path() {
             "/metrics" => {
                 // This goes through every partition, which may take a moment.
+                let turn = Arc::clone(&self.reading_turn).lock_owned().await;
                 let reading = tokio::task::spawn_blocking(move || {
+                    let _turn = turn;
                     let rates = self.rates().clone();
                     let reading = self.controller.reading(&rates);
                     let is_finalized = reading.migration_state == ZkMigrationState::PostMigration.code();

@@ -5,24 +5,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 /// All of our crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &[&str]); 14] = [
+const ARROWS: [(&str, &[&str]); 15] = [
     ("metadata-core", &[]),
     ("kafka-config", &["metadata-core"]),
     ("fencing", &["metadata-core"]),
     ("broker-registry", &["fencing", "metadata-core"]),
     ("local-process", &[]),
+    ("connection-slots", &[]),
     ("store-zk", &["fencing", "kafka-config", "local-process", "metadata-core"]),
-    ("store-kraft", &["fencing", "kafka-config", "metadata-core"]),
+    ("store-kraft", &["connection-slots", "fencing", "kafka-config", "metadata-core"]),
     ("migration", &["broker-registry", "fencing", "metadata-core"]),
     (
         "broker-service",
-        &["broker-registry", "fencing", "kafka-config", "metadata-core", "migration", "store-kraft", "store-zk"],
+        &[
+            "broker-registry",
+            "connection-slots",
+            "fencing",
+            "kafka-config",
+            "metadata-core",
+            "migration",
+            "store-kraft",
+            "store-zk",
+        ],
     ),
     (
         "controller",
         &[
             "broker-registry",
             "broker-service",
+            "connection-slots",
             "fencing",
             "kafka-config",
             "metadata-core",

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse, update_features_response};
 use kafka_protocol::protocol::StrBytes;
+use metadata_core::foreign_text::{SECURITY_LOG, excerpt};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::log::MetadataLog;
@@ -107,17 +108,19 @@ impl Admin {
         Self { log, migration, writer, deliveries, options, mutations }
     }
 
-    /// Whether the caller may do this.
+    /// Whether the caller may do this. A refusal is logged.
     pub(super) fn may(&self, caller: &Caller, action: Action<'_>) -> bool {
         let may = self.allows(caller, &action);
         if !may {
             let Action { operation, resource_type, name } = action;
-            tracing::info!(principal = %caller.principal, ?operation, ?resource_type, name, "not allowed");
+            let (principal, address, name) = (&caller.principal, caller.address.ip(), excerpt(name));
+            tracing::warn!(target: SECURITY_LOG, %principal, %address, ?operation, ?resource_type, name, "not allowed");
         }
         may
     }
 
-    fn allows(&self, caller: &Caller, action: &Action<'_>) -> bool {
+    /// As [`Self::may`], for a question whose answer does not refuse a request.
+    pub(super) fn allows(&self, caller: &Caller, action: &Action<'_>) -> bool {
         let Some(authorizer) = &self.options.authorizer else { return true };
         authorizer.allows(self.log.image().acls(), &caller.principal, caller.address.ip(), action)
     }

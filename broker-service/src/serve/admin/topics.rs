@@ -34,7 +34,7 @@ impl Admin {
         request: &CreateTopicsRequest,
         version: i16,
     ) -> Result<CreateTopicsResponse, KafkaError> {
-        let every = self.may(caller, Action::on_cluster(Operation::Create));
+        let every = self.allows(caller, &Action::on_cluster(Operation::Create));
         let allowed =
             |topic: &&CreatableTopic| every || self.may(caller, Action::on_topic(Operation::Create, &topic.name));
         let (allowed, denied): (Vec<_>, Vec<_>) = request.topics.iter().partition(allowed);
@@ -62,7 +62,7 @@ impl Admin {
             } else {
                 result.with_topic_id(to_kafka(created.id.0))
             };
-            if !self.may(caller, Action::on_topic(Operation::DescribeConfigs, &name)) {
+            if !self.allows(caller, &Action::on_topic(Operation::DescribeConfigs, &name)) {
                 let result = result.with_configs(Some(Vec::new()));
                 return result.with_topic_config_error_code(KafkaError::TopicAuthorizationFailed.code());
             }
@@ -123,7 +123,7 @@ impl Admin {
             return Err(if version < 3 { KafkaError::InvalidRequest } else { KafkaError::TopicDeletionDisabled });
         }
         let image = self.log.image();
-        let every = self.may(caller, Action::on_cluster(Operation::Delete));
+        let every = self.allows(caller, &Action::on_cluster(Operation::Delete));
         let may = |operation, name: &str| every || self.may(caller, Action::on_topic(operation, name));
         let asked = TopicsToDelete::of(request, &image, may);
         let ids: Vec<TopicId> = asked.found.keys().copied().collect();

@@ -11,8 +11,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Neighbours, assumed_versions, is_ours, with_ours};
 use crate::convert::text;
-use crate::wire::connection::{Exchange, PendingRequest};
-use crate::wire::{Caller, Request, Response, Service};
+use crate::wire::connection::Exchange;
+use crate::wire::{Caller, Request, Response};
 
 /// Answers what is a controller's business. Any other request ends the connection, and the client asks a broker. In
 /// particular, no client can read the metadata log here. The supported requests are those of a broker all the same,
@@ -22,27 +22,21 @@ pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
     mut exchange: Exchange<'_, S>,
     mut caller: Caller,
     versions: Option<ApiVersionsResponse>,
-    service: &dyn Service,
     neighbours: &dyn Neighbours,
 ) -> Result<(), String> {
-    while let Some(pending) = exchange.next_after(empty_list).await? {
-        let PendingRequest { heading, request, .. } = pending;
-        let answer = match request {
+    while let Some(pending) = exchange.next_after(Some(&caller), empty_list).await? {
+        match &pending.request {
             Request::ApiVersions(_) => {
                 let theirs = match &versions {
                     Some(theirs) => theirs.clone(),
                     // The last live broker may be asking while it shuts down.
                     None => neighbours.api_versions().await.unwrap_or_else(|_| assumed_versions()),
                 };
-                Response::ApiVersions(with_ours(theirs))
+                exchange.answer(&pending.heading, &Response::ApiVersions(with_ours(theirs))).await?;
             }
-            request if is_ours(request.key()) => {
-                caller.client_id.clone_from(&heading.client_id);
-                service.answer(&caller, request, heading.version).await
-            }
+            request if is_ours(request.key()) => exchange.serve(&mut caller, pending).await?,
             request => return Err(format!("{} is for a broker", request.name())),
-        };
-        exchange.answer(&heading, &answer).await?;
+        }
     }
     Ok(())
 }

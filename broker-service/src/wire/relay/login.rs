@@ -106,6 +106,16 @@ impl Login {
         })
     }
 
+    /// The mechanism, if `answer` refuses the client's credentials. The broker logs that too, but with this controller's address.
+    pub(super) fn refused_mechanism(&self, request: &Request, version: i16, answer: &Bytes) -> Option<&str> {
+        let is_refusal = matches!(request, Request::SaslAuthenticate(_)) && without_error(answer, version).is_none();
+        is_refusal.then_some(match self {
+            Self::Agreed(mechanism) => mechanism,
+            Self::Trying(..) => "SCRAM",
+            _ => "SASL",
+        })
+    }
+
     /// Puts the client's identity into `caller`, and returns whether it is known.
     ///
     /// A token that a broker has just created may not be in the log yet, so its owner is looked up again with each request.

@@ -15,8 +15,8 @@ use tokio::net::{TcpListener, TcpStream};
 use super::*;
 use crate::Principal;
 use crate::convert::text;
-use crate::wire::ListenerLimits;
-use crate::wire::places::Places;
+use crate::wire::Service;
+use crate::wire::lanes::Lanes;
 
 /// Records which client sent which request, and answers.
 #[derive(Default)]
@@ -33,6 +33,10 @@ impl Service for Controller {
             Request::IncrementalAlterConfigs(_) => Response::IncrementalAlterConfigs(Default::default()),
             other => panic!("{}", other.name()),
         }
+    }
+
+    fn has_cluster_action(&self, _: &Caller) -> bool {
+        false
     }
 }
 
@@ -113,16 +117,16 @@ impl Client {
         let service = Arc::clone(&controller);
         let relaying = tokio::spawn(async move {
             let address = "127.0.0.1:9".parse().unwrap();
-            let (place, _lost) =
-                Arc::new(Places::default()).take("127.0.0.1".parse().unwrap(), &ListenerLimits::default()).unwrap();
-            let exchange = Exchange { stream: there, idle_max: Duration::from_secs(9), place: &place };
+            let (slot, _) = connection_slots::Slots::new(1, 1).take([127, 0, 0, 1].into()).unwrap();
+            let (idle_max, lanes) = (Duration::from_secs(9), &Lanes::default());
+            let exchange = Exchange { stream: there, address, idle_max, slot: &slot, lanes, service: &*service };
             let caller = Caller {
                 address,
                 principal: Principal::anonymous(),
                 token_authenticated: false,
                 client_id: String::new(),
             };
-            relay(exchange, caller, sasl, None, &*service, &neighbours).await
+            relay(exchange, caller, sasl, None, &neighbours).await
         });
         (Self(here), controller, relaying)
     }

@@ -1,0 +1,114 @@
+//! Keeps the requests of different kinds of clients from waiting for each other.
+//!
+//! Decoding and answering a request takes several times its size, and CPU time, before it is known whether the client may
+//! ask for it. So each kind of client has a lane of its own, with a few permits for large requests. In the lanes of clients
+//! that may have no rights at all, requests also take turns.
+
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+
+use super::api::Asker;
+
+/// Requests with more bytes than this are large.
+const LARGE_ABOVE: usize = 64 << 10;
+/// The most large requests that are in one lane at a time.
+const LARGE_AT_ONCE: usize = 8;
+
+/// What is known about the sender of a request. It follows from the login and the ACLs, never from the request alone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// It has not logged in yet, at a listener that requires it.
+    Stranger,
+    /// It lacks `ClusterAction`.
+    User,
+    /// It has `ClusterAction`, and asks what clients ask. That may wait for ZooKeeper, which must not delay brokers.
+    Trusted,
+    /// It has `ClusterAction`, and asks what only brokers ask for themselves.
+    Broker,
+}
+
+impl Standing {
+    /// The standing of a client that has logged in.
+    pub(super) fn of_user(has_cluster_action: bool, asker: Option<Asker>) -> Self {
+        match (has_cluster_action, asker) {
+            (false, _) => Self::User,
+            (true, Some(Asker::Brokers)) => Self::Broker,
+            (true, _) => Self::Trusted,
+        }
+    }
+
+    pub(super) fn has_cluster_action(self) -> bool {
+        matches!(self, Self::Trusted | Self::Broker)
+    }
+}
+
+/// The lanes of one listener, one for each [`Standing`].
+#[derive(Debug, Default)]
+pub(super) struct Lanes([Lane; 4]);
+
+#[derive(Debug)]
+struct Lane {
+    large: Semaphore,
+    turn: Mutex<()>,
+}
+
+impl Default for Lane {
+    fn default() -> Self {
+        Self { large: Semaphore::new(LARGE_AT_ONCE), turn: Mutex::default() }
+    }
+}
+
+impl Lanes {
+    /// Waits for a permit if a request of this size needs one.
+    pub(super) async fn permit(&self, standing: Standing, bytes: usize) -> Option<SemaphorePermit<'_>> {
+        if bytes > LARGE_ABOVE { self.0[standing as usize].large.acquire().await.ok() } else { None }
+    }
+
+    /// Lets the requests of strangers and of users go on one at a time, each after all other tasks that are ready. So a
+    /// broker waits for one of them, and not for one from each connection.
+    pub(super) async fn wait_for_turn(&self, standing: Standing) {
+        if !standing.has_cluster_action() {
+            let _turn = self.0[standing as usize].turn.lock().await;
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    const ALL: [Standing; 4] = [Standing::Stranger, Standing::User, Standing::Trusted, Standing::Broker];
+
+    #[test]
+    fn large_requests_wait_only_for_those_in_their_own_lane() {
+        for full in ALL {
+            let lanes = Lanes::default();
+            let permit = |standing, bytes| lanes.permit(standing, bytes).now_or_never();
+            let _held: Vec<_> = (0..LARGE_AT_ONCE).map(|_| permit(full, LARGE_ABOVE + 1)).collect();
+            for standing in ALL {
+                assert_eq!(permit(standing, LARGE_ABOVE + 1).is_none(), standing == full, "{full:?}, {standing:?}");
+                assert!(permit(standing, LARGE_ABOVE).is_some());
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_broker_overtakes_the_requests_of_users_that_came_before_it() {
+        let (lanes, served) = (Arc::<Lanes>::default(), Arc::<AtomicUsize>::default());
+        let request = |standing| {
+            let (lanes, served) = (Arc::clone(&lanes), Arc::clone(&served));
+            tokio::spawn(async move {
+                lanes.wait_for_turn(standing).await;
+                served.fetch_add(1, Ordering::Relaxed)
+            })
+        };
+        let _flood: Vec<_> = (0..500).flat_map(|_| [request(Standing::User), request(Standing::Stranger)]).collect();
+        let served_before = request(Standing::Broker).await.unwrap();
+        assert!(served_before < 50, "{served_before}");
+    }
+}

@@ -1,0 +1,137 @@
+//! Limits the connections of a port without letting a flood keep other clients out.
+//!
+//! A port that refuses connections when it is full belongs to the client that came first. Here a new connection is always
+//! accepted, and displaces another: of the address that has the most, the one that was idle for the longest. So a flood
+//! displaces itself. A connection that has proved to be important, such as a broker's, is never displaced.
+//!
+//! ```
+//! use connection_slots::Slots;
+//!
+//! let slots = Slots::new(1_000, 200);
+//! let (slot, _displaced) = slots.take([10, 0, 0, 1].into())?;
+//! // Serve the connection until `_displaced` resolves.
+//! slot.note_request();
+//! # Ok::<(), connection_slots::SlotsFull>(())
+//! ```
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::oneshot;
+
+/// The slots of one port. Clones share them.
+#[derive(Debug, Clone)]
+pub struct Slots {
+    table: Arc<Mutex<Table>>,
+    max: usize,
+    per_address_max: usize,
+}
+
+/// The slot of one connection. It is released when it is dropped.
+#[derive(Debug)]
+pub struct Slot {
+    slots: Slots,
+    id: u64,
+}
+
+/// Why a connection gets no slot: all that it could take are protected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum SlotsFull {
+    /// Its address has this many.
+    #[error("its address has {0} connections that can't be closed")]
+    Address(usize),
+    /// The port has this many.
+    #[error("the port has {0} connections that can't be closed")]
+    Port(usize),
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    /// Counts up with each connection and each request, because only their order matters.
+    clock: u64,
+    occupants: BTreeMap<u64, Occupant>,
+}
+
+#[derive(Debug)]
+struct Occupant {
+    address: IpAddr,
+    last_request: u64,
+    is_protected: bool,
+    /// Dropping it tells the connection to end.
+    _lease: oneshot::Sender<Infallible>,
+}
+
+impl Table {
+    fn tick(&mut self) -> u64 {
+        self.clock += 1;
+        self.clock
+    }
+
+    /// Frees a slot of this address, or of any. `None` if all are protected.
+    fn displace(&mut self, only: Option<IpAddr>) -> Option<()> {
+        let is_candidate = |it: &Occupant| !it.is_protected && only.is_none_or(|only| it.address == only);
+        let candidates = || self.occupants.iter().filter(|(_, it)| is_candidate(it));
+        let mut counts = BTreeMap::<IpAddr, usize>::new();
+        candidates().for_each(|(_, it)| *counts.entry(it.address).or_default() += 1);
+        let (&id, _) = candidates().max_by_key(|(_, it)| (counts.get(&it.address), Reverse(it.last_request)))?;
+        self.occupants.remove(&id).map(drop)
+    }
+}
+
+impl Slots {
+    /// Slots for `max` connections, of which `per_address_max` may come from one address. Both are inclusive.
+    pub fn new(max: usize, per_address_max: usize) -> Self {
+        Self { table: Arc::default(), max, per_address_max }
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes a slot for a connection from `address`. The future resolves once the slot is displaced or dropped; the
+    /// connection must then be closed.
+    ///
+    /// # Errors
+    /// A limit is reached with protected connections alone.
+    pub fn take(&self, address: IpAddr) -> Result<(Slot, impl Future<Output = ()> + Send + use<>), SlotsFull> {
+        let mut table = self.table();
+        if table.occupants.values().filter(|it| it.address == address).count() >= self.per_address_max {
+            table.displace(Some(address)).ok_or(SlotsFull::Address(self.per_address_max))?;
+        }
+        if table.occupants.len() >= self.max {
+            table.displace(None).ok_or(SlotsFull::Port(self.max))?;
+        }
+        let id = table.tick();
+        let (lease, ended) = oneshot::channel();
+        table.occupants.insert(id, Occupant { address, last_request: id, is_protected: false, _lease: lease });
+        Ok((Slot { slots: self.clone(), id }, async move { _ = ended.await }))
+    }
+}
+
+impl Slot {
+    /// Notes that the connection is not idle.
+    pub fn note_request(&self) {
+        let mut table = self.slots.table();
+        let now = table.tick();
+        if let Some(occupant) = table.occupants.get_mut(&self.id) {
+            occupant.last_request = now;
+        }
+    }
+
+    /// Keeps the slot from being displaced, unless that has happened already. Only call it for an authorized client,
+    /// because protected connections can fill the port.
+    pub fn protect(&self) {
+        if let Some(occupant) = self.slots.table().occupants.get_mut(&self.id) {
+            occupant.is_protected = true;
+        }
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.slots.table().occupants.remove(&self.id);
+    }
+}
