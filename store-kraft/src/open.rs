@@ -556,7 +556,13 @@ async fn start(
             machine: machine.clone(),
         });
         let (raft, roster_there) = (raft.clone(), Arc::clone(&roster));
-        let answering = Answering { raft, roster: roster_there, announcing: Arc::clone(&announcing), security };
+        let answering = Answering {
+            raft,
+            roster: roster_there,
+            dialer: Arc::clone(&dialer),
+            announcing: Arc::clone(&announcing),
+            security,
+        };
         tasks.push(attendant.attend("answering other controllers", serve(listener, Arc::new(answering))));
         let announce = announce(Arc::clone(&dialer), Arc::clone(&announcing));
         tasks.push(attendant.attend("speaking with other controllers", announce));

@@ -95,7 +95,7 @@ pub struct PeerTls {
     /// The certificates of the authorities that signed the controllers' certificates.
     pub authorities: PathBuf,
     /// This controller's certificate, followed by its chain. It must be valid for both server and client, and contain
-    /// the host name by which the others reach this controller.
+    /// the host name by which the others reach this controller. They check that in both directions.
     pub certificate: PathBuf,
     /// The certificate's private key.
     pub key: PathBuf,

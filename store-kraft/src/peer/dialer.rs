@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 
 use super::link::{BoxedStream, Link, PeerError, encode};
 use super::message::{Answer, Request};
+use super::plausible::check_answer;
 use super::roster::Roster;
 use super::security::Security;
 use crate::quorum::types::MemberAddress;
@@ -39,6 +40,18 @@ impl Dialer {
     /// # Errors
     /// The controller can't be reached, refuses, or does not answer.
     pub(crate) async fn call(
+        &self,
+        target: NodeId,
+        member: &MemberAddress,
+        request: &Request,
+    ) -> Result<(Answer, u64), PeerError> {
+        let (answer, incarnation) = self.exchange(target, member, request).await?;
+        check_answer(request, &answer)
+            .map_err(|flaw| PeerError::Nonsense { address: member.address.clone(), reason: flaw.to_string() })?;
+        Ok((answer, incarnation))
+    }
+
+    async fn exchange(
         &self,
         target: NodeId,
         member: &MemberAddress,
@@ -105,6 +118,11 @@ impl Dialer {
         let stream = self.security.connect(tcp, address).await.map_err(connect)?;
         let stream: BoxedStream = BufStream::new(stream);
         Link::greet(stream, address, target, &self.roster).await
+    }
+
+    /// The address at which this controller would call `id`, if it knows one.
+    pub(super) fn address_of(&self, id: NodeId) -> Option<String> {
+        self.configured.get(&id).cloned().or_else(|| self.roster.members().remove(&id).map(|member| member.address))
     }
 
     pub(crate) fn roster(&self) -> &Roster {

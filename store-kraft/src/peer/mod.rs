@@ -13,7 +13,8 @@
 //! - [`announcer`]: flags and versions, sent to all others every second; an announcement expires after fifteen seconds.
 //!
 //! No message is trusted: sizes are checked before anything is read, and a controller that is not a member, belongs to
-//! another cluster, or has another directory is refused with the reason.
+//! another cluster, or has another directory is refused with the reason. With TLS, a controller's certificate must name the
+//! host of the member that it claims to be. `plausible` refuses messages that no correct controller sends.
 
 pub(crate) mod announcer;
 pub(crate) mod dialer;
@@ -21,6 +22,7 @@ mod frame;
 mod link;
 pub(crate) mod message;
 pub(crate) mod network;
+mod plausible;
 mod refusal;
 pub(crate) mod roster;
 pub(crate) mod security;

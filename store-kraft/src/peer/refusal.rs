@@ -42,6 +42,15 @@ pub(crate) enum Refusal {
     Directory { id: NodeId, known: DirectoryId, found: DirectoryId },
     #[error("another process with the id {0} is connected: two processes use one id, or copies of one data directory")]
     Twin(NodeId),
+    #[cfg(feature = "tls")]
+    #[error(
+        "the certificate does not name the host of controller {0}: give that controller one with the host by which the \
+         voters list it"
+    )]
+    Certificate(NodeId),
+    #[cfg(feature = "tls")]
+    #[error("the address of controller {0} is unknown, so its certificate can't be checked: list it among the voters")]
+    NoAddress(NodeId),
     #[error("controller {0} has too many connections open")]
     TooMany(NodeId),
     #[error("the controllers met so far can't be saved: {0}")]

@@ -2,9 +2,11 @@
 
 use std::io;
 
+use metadata_core::id::NodeId;
 use tokio::net::TcpStream;
 
 use super::link::Stream;
+use super::refusal::Refusal;
 
 /// Plain TCP or mTLS.
 #[derive(Clone)]
@@ -32,11 +34,39 @@ impl Security {
     ///
     /// # Errors
     /// As [`Self::connect`].
-    pub(super) async fn accept(&self, tcp: TcpStream) -> io::Result<Box<dyn Stream>> {
+    pub(super) async fn accept(&self, tcp: TcpStream) -> io::Result<(Box<dyn Stream>, Credential)> {
         match self {
-            Self::Plaintext => Ok(Box::new(tcp)),
+            Self::Plaintext => Ok((Box::new(tcp), Credential::NotRequired)),
             #[cfg(feature = "tls")]
-            Self::Tls(identity) => identity.accept(tcp).await,
+            Self::Tls(identity) => {
+                let (stream, certificate) = identity.accept(tcp).await?;
+                Ok((stream, Credential::Certificate(certificate)))
+            }
+        }
+    }
+}
+
+/// What the client of an incoming connection has shown.
+pub(super) enum Credential {
+    NotRequired,
+    #[cfg(feature = "tls")]
+    Certificate(tokio_rustls::rustls::pki_types::CertificateDer<'static>),
+}
+
+impl Credential {
+    /// Checks that it belongs to controller `id`, which is at `address`.
+    ///
+    /// # Errors
+    /// The certificate names other hosts, or the address is unknown.
+    #[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "only a certificate is held against them"))]
+    pub(super) fn check_holder(&self, id: NodeId, address: Option<&str>) -> Result<(), Refusal> {
+        match self {
+            Self::NotRequired => Ok(()),
+            #[cfg(feature = "tls")]
+            Self::Certificate(certificate) => {
+                let address = address.ok_or(Refusal::NoAddress(id))?;
+                super::tls::names_host(certificate, address).then_some(()).ok_or(Refusal::Certificate(id))
+            }
         }
     }
 }

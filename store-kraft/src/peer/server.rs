@@ -3,25 +3,27 @@
 //! Invalid data, or a message from a controller that is refused, ends that connection and nothing else. Until a
 //! connection has identified itself, its memory, its time and the number of such connections are tightly limited.
 
-use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use connection_slots::Slots;
+use metadata_core::foreign_text::SECURITY_LOG;
 use metadata_core::id::NodeId;
 use openraft::ServerState;
 use openraft::error::{InstallSnapshotError, RaftError};
 use openraft::raft::VoteRequest;
 use tokio::io::BufStream;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::announcer::Announcing;
+use super::dialer::Dialer;
 use super::frame::{self, HELLO_BYTES_MAX, MESSAGE_BYTES_MAX};
 use super::link::BoxedStream;
 use super::message::{Answer, Hello, Introduction, Request, Welcome, append_request, snapshot_request};
+use super::plausible::{Implausible, RequestCheck};
 use super::refusal::Refusal;
 use super::roster::Roster;
 use super::security::Security;
@@ -45,13 +47,14 @@ const ACCEPT_AGAIN: Duration = Duration::from_millis(200);
 pub(crate) struct Answering {
     pub(crate) raft: Raft,
     pub(crate) roster: Arc<Roster>,
+    pub(crate) dialer: Arc<Dialer>,
     pub(crate) announcing: Arc<Announcing>,
     pub(crate) security: Security,
 }
 
 /// Accepts connections until it is dropped, which ends all of them.
 pub(crate) async fn serve(listener: TcpListener, answering: Arc<Answering>) {
-    let mut strangers: VecDeque<(AbortHandle, Arc<AtomicBool>)> = VecDeque::new();
+    let strangers = Slots::new(STRANGERS_MAX, STRANGERS_MAX);
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -66,31 +69,28 @@ pub(crate) async fn serve(listener: TcpListener, answering: Arc<Answering>) {
                 continue;
             }
         };
-        strangers.retain(|(connection, greeted)| !greeted.load(Ordering::SeqCst) && !connection.is_finished());
-        if strangers.len() >= STRANGERS_MAX
-            && let Some((oldest, _)) = strangers.pop_front()
-        {
-            // A controller identifies itself at once, so newer connections are more likely to be from one.
-            tracing::warn!("too many connections have not identified themselves; the oldest is closed");
-            oldest.abort();
-        }
+        // No slot is protected, so there is always one.
+        let Ok((slot, displaced)) = strangers.take(from.ip()) else { continue };
         let answering = Arc::clone(&answering);
-        let known = Arc::<AtomicBool>::default();
-        let greeted = Arc::clone(&known);
-        let connection = connections.spawn(async move {
-            let greeted = timeout(HELLO_WITHIN, greet(tcp, &answering)).await;
-            known.store(true, Ordering::SeqCst);
-            let ended = match greeted {
-                Ok(Ok((stream, other))) => answering.answer_all(stream, &other).await,
-                Ok(Err(ended)) => Err(ended),
-                Err(_) => Err(Ended::Silent),
+        connections.spawn(async move {
+            let greeted = tokio::select! {
+                greeted = timeout(HELLO_WITHIN, greet(tcp, &answering)) => greeted.unwrap_or(Err(Ended::Silent)),
+                () = displaced => Err(Ended::Displaced),
             };
-            match ended {
+            drop(slot);
+            let (stream, other) = match greeted {
+                Ok(greeted) => greeted,
+                Err(ended) => {
+                    return tracing::warn!(target: SECURITY_LOG, %from, %ended, "a connection to the quorum's port ended");
+                }
+            };
+            match answering.answer_all(stream, &other).await {
                 Ok(()) => tracing::debug!(%from, "a controller closed its connection"),
-                Err(ended) => tracing::warn!(%from, %ended, "a connection from another controller ended"),
+                Err(ended) => {
+                    tracing::warn!(target: SECURITY_LOG, %from, %ended, "a connection from another controller ended");
+                }
             }
         });
-        strangers.push_back((connection, greeted));
     }
 }
 
@@ -99,6 +99,10 @@ pub(crate) async fn serve(listener: TcpListener, answering: Arc<Answering>) {
 enum Ended {
     #[error("it did not identify itself within {} s", HELLO_WITHIN.as_secs())]
     Silent,
+    #[error("too many connections have not identified themselves")]
+    Displaced,
+    #[error("a message was refused: {0}")]
+    Implausible(#[from] Implausible),
     #[error("it was refused: {0}")]
     Refused(#[from] Refusal),
     #[error("what it sent is not a message: {0}")]
@@ -112,12 +116,17 @@ enum Ended {
 /// Identifies the client of a new connection.
 async fn greet(tcp: TcpStream, answering: &Answering) -> Result<(BoxedStream, Introduction), Ended> {
     tcp.set_nodelay(true)?;
-    let mut stream = BufStream::new(answering.security.accept(tcp).await?);
+    let (stream, credential) = answering.security.accept(tcp).await?;
+    let mut stream = BufStream::new(stream);
     let hello = frame::read(&mut stream, HELLO_BYTES_MAX).await?;
     let hello = hello.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
     let hello: Hello = codec::decode(Kind::Hello, &hello)?;
     let id = NodeId(hello.from.node_id);
-    let mut judged = answering.roster.greeted(&hello).await;
+    // The certificate comes first, because the other refusals reveal the cluster's id, and the roster stores directories.
+    let mut judged = match credential.check_holder(id, answering.dialer.address_of(id).as_deref()) {
+        Ok(()) => answering.roster.greeted(&hello).await,
+        refused => refused,
+    };
     if judged.is_ok() && answering.roster.connections(id) >= CONNECTIONS_MAX {
         judged = Err(Refusal::TooMany(id));
     }
@@ -158,10 +167,12 @@ impl Answering {
     }
 
     async fn answer(&self, id: NodeId, incarnation: u64, request: Request) -> Result<Answer, Ended> {
+        let check = RequestCheck { sender: id, own_term: self.raft.metrics().borrow().current_term };
         Ok(match request {
             Request::Append { vote, prev, committed, entries } => {
                 let request = append_request(vote, prev, committed, &entries)?;
                 drop(entries);
+                check.append(&request)?;
                 match self.raft.append_entries(request).await {
                     Ok(response) => Answer::Append(response.into()),
                     Err(error) => Answer::Failed(error.to_string()),
@@ -169,6 +180,7 @@ impl Answering {
             }
             Request::Vote { vote, last } => {
                 let request = VoteRequest::new(vote.into(), last.map(Into::into));
+                check.vote(&request)?;
                 match self.raft.vote(request.clone()).await {
                     Ok(response) => {
                         if !response.vote_granted && response.last_log_id > request.last_log_id {
@@ -180,7 +192,9 @@ impl Answering {
                 }
             }
             Request::Snapshot { vote, meta, offset, data, done } => {
-                match self.raft.install_snapshot(snapshot_request(vote, meta, offset, &data, done)).await {
+                let request = snapshot_request(vote, meta, offset, &data, done);
+                check.snapshot(&request)?;
+                match self.raft.install_snapshot(request).await {
                     Ok(response) => response.into(),
                     Err(RaftError::APIError(InstallSnapshotError::SnapshotMismatch(mismatch))) => mismatch.into(),
                     Err(error) => Answer::Failed(error.to_string()),

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use metadata_core::error::Result;
 use tokio::net::TcpStream;
-use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::client::verify_server_name;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
+use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
@@ -38,15 +39,27 @@ impl PeerIdentity {
 
     /// The server's certificate must contain the host in `address`.
     pub(super) async fn connect(&self, tcp: TcpStream, address: &str) -> io::Result<Box<dyn Stream>> {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-        let name = ServerName::try_from(host).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-        Ok(Box::new(self.0.now().connector.connect(name, tcp).await?))
+        Ok(Box::new(self.0.now().connector.connect(host_of(address)?, tcp).await?))
     }
 
-    pub(super) async fn accept(&self, tcp: TcpStream) -> io::Result<Box<dyn Stream>> {
-        Ok(Box::new(self.0.now().acceptor.accept(tcp).await?))
+    /// Returns the stream, and the client's certificate, which one of the authorities has signed.
+    pub(super) async fn accept(&self, tcp: TcpStream) -> io::Result<(Box<dyn Stream>, CertificateDer<'static>)> {
+        let stream = self.0.now().acceptor.accept(tcp).await?;
+        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
+        Ok((Box::new(stream), certificate.ok_or(io::ErrorKind::PermissionDenied)?))
     }
+}
+
+/// Whether a server with this certificate would be accepted at `address`, `host:port`.
+pub(super) fn names_host(certificate: &CertificateDer<'_>, address: &str) -> bool {
+    let parsed = ParsedCertificate::try_from(certificate);
+    parsed.is_ok_and(|parsed| host_of(address).is_ok_and(|host| verify_server_name(&parsed, &host).is_ok()))
+}
+
+fn host_of(address: &str) -> io::Result<ServerName<'static>> {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
+    ServerName::try_from(host).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))
 }
 
 impl Both {

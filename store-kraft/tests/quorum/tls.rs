@@ -15,7 +15,7 @@ fn openssl(dir: &Path, line: &str) {
     assert!(made.status.success(), "{line}: {}", String::from_utf8_lossy(&made.stderr));
 }
 
-/// Two certificate authorities, and a loopback certificate from each.
+/// Two certificate authorities, and a loopback certificate from each. The first has also signed one for a client.
 fn certificates() -> &'static Path {
     static MADE: OnceLock<tempfile::TempDir> = OnceLock::new();
     let made = MADE.get_or_init(|| {
@@ -44,6 +44,9 @@ fn certificates() -> &'static Path {
                 ),
             );
         }
+        std::fs::write(dir.join("extensions"), "subjectAltName=DNS:alice.example\n").unwrap();
+        openssl(dir, "req -newkey rsa:2048 -nodes -subj /CN=alice -keyout alice.key -out alice.csr");
+        openssl(dir, "x509 -req -in alice.csr -CA ours-ca.pem -CAkey ours-ca.key -days 2 -extfile extensions -out alice.pem");
         made
     });
     made.path()
@@ -87,6 +90,24 @@ async fn a_quorum_runs_over_tls_and_whoever_shows_no_certificate_of_ours_stays_o
     quorum.start(third).await;
     let end = make_topics(&leader, epoch, 100..105).await;
     quorum.reaches(end).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clients_certificate_from_the_same_authority_is_not_a_voters() {
+    let mut quorum = Quorum::of(&[3000, 3001, 3002], &[3000, 3001, 3002]).await;
+    quorum.tune = |options| options.peers.as_mut().unwrap().security = PeerSecurity::Tls(files("ours"));
+    let member = KraftLog::open(quorum.options(NodeId(3000))).await.unwrap();
+    let mut options = quorum.options(NodeId(3002));
+    let alice = PeerTls { authorities: files("ours").authorities, ..files("alice") };
+    options.peers.as_mut().unwrap().security = PeerSecurity::Tls(alice);
+    let intruder = KraftLog::open(options).await.unwrap();
+
+    // A controller stores the directory of each one that it accepts.
+    let is_accepted = || member.quorum().members.iter().any(|it| it.id == NodeId(3002) && it.directory_id.is_some());
+    until("she has stood for election three times", || intruder.quorum().epoch.0 > 3 || is_accepted()).await;
+    assert!(!is_accepted());
+    intruder.shutdown().await.unwrap();
+    member.shutdown().await.unwrap();
 }
 
 fn leader_end(log: &KraftLog) -> u64 {
