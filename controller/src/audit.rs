@@ -78,7 +78,7 @@ pub fn read(files: &[PathBuf]) -> Result<Vec<Entry>, Failure> {
     Ok(entries.into_values().collect())
 }
 
-/// The command behind a request, without any value that could be a secret; `None` if it changes nothing.
+/// The command behind a request, without any value that could be a secret; `None` if it is not recorded.
 fn command(request: &Request) -> Option<String> {
     let flag = |is_set: bool, name: &str| if is_set { format!(" --{name}") } else { String::new() };
     Some(match request {
@@ -103,10 +103,10 @@ fn command(request: &Request) -> Option<String> {
         Request::Mend => "verify --mend".to_owned(),
         Request::AddVoter { id, .. } => format!("voter add {id}"),
         Request::RemoveVoter { id } => format!("voter remove {id}"),
-        // Changes of metadata are not steps of the migration, and the metadata log has them.
-        Request::Change { .. } => return None,
-        #[cfg(feature = "random-changes")]
-        Request::Random { .. } => return None,
+        Request::Verify { show_secrets: true, .. } => "verify --show-secrets".to_owned(),
+        // The installed program does not have these.
+        #[cfg(feature = "test-requests")]
+        Request::Change { .. } | Request::Random { .. } => return None,
         Request::Status
         | Request::Health
         | Request::CheckGo { .. }
@@ -114,7 +114,7 @@ fn command(request: &Request) -> Option<String> {
         | Request::Roll(_)
         | Request::ReturnPermits { .. }
         | Request::BeforeRestart { .. }
-        | Request::Verify { .. }
+        | Request::Verify { show_secrets: false, .. }
         | Request::Rollback { dry_run: true, .. }
         | Request::HandOver { dry_run: true, .. } => return None,
     })
@@ -176,6 +176,12 @@ impl AuditLog {
 #[cfg(test)]
 mod on_files {
     use super::*;
+
+    #[test]
+    fn a_comparison_is_recorded_if_it_shows_secrets() {
+        let recorded = |show_secrets| command(&Request::Verify { differences_max: 9, show_secrets });
+        assert_eq!((recorded(false), recorded(true)), (None, Some("verify --show-secrets".to_owned())));
+    }
 
     #[tokio::test]
     async fn a_step_is_recorded_before_it_begins_and_a_torn_line_costs_no_other() {

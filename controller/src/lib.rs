@@ -30,7 +30,7 @@ pub mod monitoring;
 mod options;
 mod process;
 mod quorum;
-#[cfg(feature = "random-changes")]
+#[cfg(feature = "test-requests")]
 mod random_changes;
 mod report;
 pub mod roll;
@@ -53,7 +53,7 @@ pub use self::interceptor::Interceptor;
 pub use self::options::{ControllerOptions, ServeBrokers};
 pub use self::process::{Controller, check_topic_config, zk_store};
 pub use self::quorum::{MemberReport, QuorumReport};
-#[cfg(feature = "random-changes")]
+#[cfg(feature = "test-requests")]
 pub use self::random_changes::random_changes_need;
 pub use self::report::health::HealthReport;
 pub use self::report::measured::CopyTimes;

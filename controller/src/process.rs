@@ -689,7 +689,7 @@ impl Controller {
     ///
     /// # Errors
     /// The first change that failed.
-    #[cfg(feature = "random-changes")]
+    #[cfg(feature = "test-requests")]
     pub async fn random_changes(&self, count: u64, seed: u64, reporter: &Reporter) -> Result<ChangesMade, Failure> {
         lead(&*self.log).await?;
         if self.takeover.is_some() {

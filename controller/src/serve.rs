@@ -32,8 +32,9 @@ impl Handler for Controller {
                 Ok(Value::Null)
             }
             Request::BeforeRestart { broker } => to_value(self.before_restart(NodeId(broker)).await?),
+            #[cfg(feature = "test-requests")]
             Request::Change { change } => to_value(self.change(&change).await?),
-            #[cfg(feature = "random-changes")]
+            #[cfg(feature = "test-requests")]
             Request::Random { count, seed } => to_value(self.random_changes(count, seed, reporter).await?),
             Request::AddVoter { id, address } => to_value(self.add_voter(NodeId(id), &address).await?),
             Request::RemoveVoter { id } => to_value(self.remove_voter(NodeId(id)).await?),

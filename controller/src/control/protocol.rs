@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::GoOrder;
+#[cfg(feature = "test-requests")]
 use crate::change::Change;
 use crate::failure::{Exit, Failure, Fields};
 use crate::hand_over::KafkaRelease;
@@ -62,12 +63,13 @@ pub enum Request {
         broker: i32,
     },
     /// Make a change.
+    #[cfg(feature = "test-requests")]
     Change {
         /// The change.
         change: Change,
     },
     /// Make random changes of every kind that a controller makes, many in flight.
-    #[cfg(feature = "random-changes")]
+    #[cfg(feature = "test-requests")]
     Random {
         /// How many changes.
         count: u64,
@@ -142,10 +144,11 @@ impl Request {
             | Self::AllowRestart { .. }
             | Self::BeforeRestart { .. }
             | Self::Verify { .. } => false,
-            #[cfg(feature = "random-changes")]
+            #[cfg(feature = "test-requests")]
             Self::Random { .. } => false,
+            #[cfg(feature = "test-requests")]
+            Self::Change { .. } => true,
             Self::Go { .. }
-            | Self::Change { .. }
             | Self::AddVoter { .. }
             | Self::RemoveVoter { .. }
             | Self::Finalize { .. }
