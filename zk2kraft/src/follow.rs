@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
+use controller::failure::{Failure, labelled_lines};
 use controller::{Controller, Ending, StatusReport, peak_resident_bytes, sentence, why_it_stopped};
 use metadata_core::error::ErrorKind;
 use metadata_core::id::NodeId;
@@ -147,7 +147,7 @@ impl<'a> Narrator<'a> {
         }
         if self.reason != status.reason {
             self.reason.clone_from(&status.reason);
-            lines.extend(status.reason.as_ref().map(|reason| format!("waiting: {reason}")));
+            lines.extend(status.reason.iter().flat_map(|reason| labelled_lines("waiting: ", &reason.to_string())));
         }
         let new: Vec<_> = status.unserved.iter().filter(|id| !self.unserved.contains(id)).collect();
         if !new.is_empty() {

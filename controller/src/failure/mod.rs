@@ -161,9 +161,9 @@ impl Failure {
             Exit::Usage => "wrong usage",
             Exit::Done | Exit::Failed => "error",
         };
-        let mut lines = vec![format!("{head}: {}", self.what)];
-        lines.extend(self.reasons.iter().map(|reason| format!("  why: {}", indented(reason))));
-        lines.extend(self.next.iter().map(|step| format!("  next: {}", indented(step))));
+        let mut lines = labelled_lines(&format!("{head}: "), &self.what);
+        lines.extend(self.reasons.iter().flat_map(|reason| labelled_lines("  why: ", reason)));
+        lines.extend(self.next.iter().flat_map(|step| labelled_lines("  next: ", step)));
         lines
     }
 
@@ -179,9 +179,10 @@ impl Failure {
     }
 }
 
-/// Indents a text of several lines, for example a server's log, under its first line.
-fn indented(text: &str) -> String {
-    text.trim_end().replace('\n', "\n       ")
+/// The lines of a text, for example a server's log: the first one after `label`, and the others indented under it.
+pub fn labelled_lines(label: &str, text: &str) -> Vec<String> {
+    let starts = std::iter::once(label).chain(std::iter::repeat("       "));
+    starts.zip(text.trim_end().split('\n')).map(|(start, line)| format!("{start}{line}")).collect()
 }
 
 impl fmt::Display for Failure {
@@ -275,7 +276,8 @@ mod tests {
             [
                 "blocked: can't seed zk:2181",
                 "  why: it holds brokers",
-                "  why: and config\n       and more",
+                "  why: and config",
+                "       and more",
                 "  next: move"
             ]
         );

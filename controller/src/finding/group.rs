@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use metadata_core::foreign_text::Printable;
+
 use super::thing::{Thing, named};
 use super::{Code, Finding};
 
@@ -22,7 +24,7 @@ pub struct Group<'a> {
 impl Group<'_> {
     /// What they concern, in a few words.
     pub fn whom(&self) -> String {
-        named(&self.things)
+        Printable(named(&self.things)).to_string()
     }
 
     /// The group for a terminal: what it concerns, the cause, and the remedy, each on a line.

@@ -6,6 +6,7 @@ mod thing;
 
 use std::collections::BTreeSet;
 
+use metadata_core::foreign_text::Printable;
 use serde::Serialize;
 
 pub use self::code::{Code, Severity};
@@ -30,9 +31,14 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// A finding of this kind.
+    /// A finding of this kind. Line breaks in `cause` and `remedy` are escaped, because both may quote foreign text.
     pub fn new(code: Code, thing: impl Into<Thing>, cause: impl Into<String>, remedy: impl Into<String>) -> Self {
-        let (thing, cause, remedy) = (thing.into(), cause.into(), remedy.into());
+        let [cause, remedy] = [cause.into(), remedy.into()].map(|text| Printable(text).to_string());
+        Self::with_lines(code, thing.into(), cause, remedy)
+    }
+
+    /// A finding whose texts have several lines. The caller must have escaped what they quote.
+    pub(crate) fn with_lines(code: Code, thing: Thing, cause: String, remedy: String) -> Self {
         Self { severity: code.severity(), code, thing, cause, remedy }
     }
 }

@@ -414,7 +414,7 @@ impl StatusReport {
         }
         if let Some(reason) = &self.reason {
             let reason = if self.is_told_of_brokers(reason) { "the brokers, see below" } else { reason };
-            lines.push(format!("  why: {}", reason.trim_end().replace('\n', "\n       ")));
+            lines.extend(crate::failure::labelled_lines("  why: ", reason));
         }
         if self.attempt > 1 {
             lines.push(format!("  {} attempts so far", self.attempt));
@@ -426,7 +426,7 @@ impl StatusReport {
             };
             lines.push(format!("  has been waiting for {}; {next}", duration_text(waiting)));
         }
-        lines.extend(self.warnings.iter().map(|warning| format!("  WARNING: {warning}")));
+        lines.extend(self.warnings.iter().flat_map(|warning| crate::failure::labelled_lines("  WARNING: ", warning)));
         if let Some(ms) = self.finalized_in_ms {
             lines.push(format!("  the migration will be finalized in {}, which can't be undone", duration_text(ms)));
         }
@@ -830,7 +830,8 @@ mod tests {
         for expected in [
             "DUAL_WRITE (log: MIGRATION)",
             "  for 1 h 2 min",
-            "  why: one\n       two",
+            "  why: one",
+            "       two",
             "  has been waiting for 1 min 1 s; next attempt in 2 s",
             "  WARNING: controller 7 lacks it",
             "ZooKeeper is too far behind: administrative changes have had to wait for 1 min 5 s",

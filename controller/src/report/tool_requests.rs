@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use metadata_core::shell_command;
 use migration::{State, Status};
 use serde::{Deserialize, Serialize};
 use store_kraft::{Attended, QuorumLog};
@@ -34,19 +35,19 @@ impl From<&ToolRequest> for IgnoredRequestReport {
     fn from(request: &ToolRequest) -> Self {
         let (wish, command) = match request {
             ToolRequest::DeleteTopic(topic) => {
-                (format!("to delete topic {topic}"), format!("kafka-topics.sh --delete --topic {topic}"))
+                (format!("to delete topic {topic}"), shell_command!("kafka-topics.sh --delete --topic {}", topic))
             }
             ToolRequest::ReassignPartitions => (
                 "to move replicas; only moves that had begun before the takeover are finished".to_owned(),
-                "kafka-reassign-partitions.sh".to_owned(),
+                shell_command!("kafka-reassign-partitions.sh"),
             ),
             ToolRequest::ElectPreferredLeaders => (
                 "to elect preferred leaders".to_owned(),
-                "kafka-leader-election.sh --election-type preferred".to_owned(),
+                shell_command!("kafka-leader-election.sh --election-type preferred"),
             ),
             ToolRequest::AddPartitions { topic, partitions } => (
                 format!("for {partitions} partitions of topic {topic}"),
-                format!("kafka-topics.sh --alter --topic {topic} --partitions {partitions}"),
+                shell_command!("kafka-topics.sh --alter --topic {} --partitions {}", topic, partitions),
             ),
         };
         let removal = match request {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata_core::give_back::{GiveBackPlan, GiveBackStage, Governance};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
+use metadata_core::shell_command;
 use migration::rollback::RolledBack;
 use serde::{Deserialize, Serialize};
 
@@ -245,9 +246,10 @@ impl RollbackReport {
             ));
         }
         lines.extend(self.leftover_topics.iter().map(|topic| {
+            let command = shell_command!("kafka-topics.sh --bootstrap-server BROKER --delete --topic {}", topic);
             format!(
                 "if the empty topic {topic}, which the controllers created to test a broker, is still there, delete it: \
-                 kafka-topics.sh --bootstrap-server BROKER --delete --topic {topic}"
+                 {command}"
             )
         }));
         lines.extend(self.troubles.iter().map(|trouble| format!("  {trouble}")));

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kafka_config::cluster_settings::{ClusterSettings, Fix, Mismatch, MismatchKind, compare, how_to_verify};
+use metadata_core::foreign_text::Printable;
 
 use crate::finding::{Code, Finding, Thing, named};
 
@@ -21,7 +22,7 @@ pub fn setting_findings(brokers: &[(Thing, &ClusterSettings)], controllers: &Clu
 fn differing(mismatches: &[&Mismatch<Thing>]) -> Vec<Finding> {
     let values = mismatches.iter().map(|Mismatch { setting, brokers, controllers, .. }| {
         let theirs: Vec<&str> = brokers.iter().map(|(value, _)| value.as_str()).collect();
-        format!("\n  {setting}: {} on the brokers, {controllers} on the controllers", theirs.join(" or "))
+        format!("\n  {setting}: {} on the brokers, {controllers} on the controllers", Printable(theirs.join(" or ")))
     });
     let cause = format!("the controllers would not act on the brokers' settings:{}", values.collect::<String>());
     let remedy = instructions(mismatches.iter().flat_map(|it| &it.fixes));
@@ -29,7 +30,8 @@ fn differing(mismatches: &[&Mismatch<Thing>]) -> Vec<Finding> {
 }
 
 fn disagreement(Mismatch { setting, brokers, fixes, .. }: &Mismatch<Thing>) -> Finding {
-    let values = brokers.iter().map(|(value, brokers)| format!("{value} on {}", named(&brokers.iter().collect())));
+    let values =
+        brokers.iter().map(|(value, brokers)| format!("{} on {}", Printable(value), named(&brokers.iter().collect())));
     let cause = match values.collect::<Vec<_>>().as_slice() {
         [value] => format!("it is {value}, but the controllers follow the cluster's dynamic default, which differs"),
         values => format!("the controllers can have only one value, but it is {}", values.join(", and ")),
@@ -39,7 +41,7 @@ fn disagreement(Mismatch { setting, brokers, fixes, .. }: &Mismatch<Thing>) -> F
          controllers: {}",
         instructions(fixes)
     );
-    Finding::new(Code::BrokersDisagree, Thing::Other(format!("setting {setting}")), cause, remedy)
+    Finding::with_lines(Code::BrokersDisagree, Thing::Other(format!("setting {setting}")), cause, remedy)
 }
 
 fn unloadable(mismatch: &Mismatch<Thing>) -> Vec<Finding> {
@@ -67,7 +69,10 @@ fn unverified(mismatches: &[&Mismatch<Thing>]) -> Vec<Finding> {
 fn for_each_broker(code: Code, mismatches: &[&Mismatch<Thing>], cause: &str, remedy: &str) -> Vec<Finding> {
     let brokers = mismatches.iter().flat_map(|it| &it.brokers).flat_map(|(_, brokers)| brokers);
     let brokers: BTreeSet<&Thing> = brokers.collect();
-    brokers.into_iter().map(|broker| Finding::new(code, broker.clone(), cause, remedy)).collect()
+    brokers
+        .into_iter()
+        .map(|broker| Finding::with_lines(code, broker.clone(), cause.to_owned(), remedy.to_owned()))
+        .collect()
 }
 
 /// The lines to add come last, each on a line of its own, so that they can be pasted.
@@ -75,7 +80,7 @@ fn instructions<'a>(fixes: impl IntoIterator<Item = &'a Fix>) -> String {
     let (mut steps, mut copied, mut lines) = (Vec::new(), Vec::new(), String::new());
     for fix in fixes.into_iter().collect::<BTreeSet<_>>() {
         match fix {
-            Fix::Add(line) => lines.extend(["\n  ", line]),
+            Fix::Add(line) => lines += &format!("\n  {}", Printable(line)),
             Fix::Copy(key) => copied.push(*key),
             Fix::Remove(_) => steps.push(fix.to_string()),
         }

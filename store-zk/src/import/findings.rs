@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use metadata_core::foreign_text::Printable;
+
 use super::remedy::Remedy;
 use crate::znode::path::Place;
 
@@ -145,7 +147,7 @@ impl fmt::Display for ImportError {
             }
         }
         for problem in &self.problems {
-            write!(f, "\n  {problem}")?;
+            write!(f, "\n  {}", Printable(problem))?;
         }
         match self.problem_count - self.problems.len() as u64 {
             0 => Ok(()),

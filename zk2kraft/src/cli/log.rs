@@ -5,12 +5,15 @@ use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::ValueEnum;
+use metadata_core::foreign_text::Printable;
 use tracing_subscriber::Layer as _;
+use tracing_subscriber::field::MakeExt as _;
 use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::fmt::{self, MakeWriter};
+use tracing_subscriber::fmt::{self, FormatFields, MakeWriter};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
+use super::log_limit::SecurityLogLimit;
 use super::shell;
 
 /// The format of a line on stderr.
@@ -37,16 +40,29 @@ pub(crate) fn start(verbose: bool, format: LogFormat) {
     let lines = fmt::layer().with_writer(BesideTheBars).with_ansi(io::IsTerminal::is_terminal(&io::stderr()));
     let lines = match format {
         LogFormat::Json => lines.with_ansi(false).json().flatten_event(true).boxed(),
-        LogFormat::Text if verbose => lines.boxed(),
+        LogFormat::Text if verbose => lines.fmt_fields(printable_fields()).boxed(),
         // Without --verbose only people read the log, and need neither target nor time.
-        LogFormat::Text => lines.with_target(false).without_time().boxed(),
+        LogFormat::Text => lines.fmt_fields(printable_fields()).with_target(false).without_time().boxed(),
     };
-    let started = tracing_subscriber::registry().with(lines).with(filter).try_init();
+    let (limit, report_omitted) = SecurityLogLimit::new();
+    let started = tracing_subscriber::registry().with(lines).with(limit).with(filter).try_init();
+    if let Err(error) = std::thread::Builder::new().name("log-limit".to_owned()).spawn(report_omitted) {
+        tracing::warn!(%error, "lines that are left out of the log won't be counted");
+    }
     // Logging may have started already, but only in tests.
     REMARKS_ARE_EVENTS.store(format == LogFormat::Json && started.is_ok(), Ordering::Relaxed);
     if let Some(misread) = misread {
         tracing::warn!("RUST_LOG is ignored ({misread}): use LEVEL or TARGET=LEVEL, separated by commas");
     }
+}
+
+/// Formats the fields of an event on one line, because they may quote clients and znodes.
+fn printable_fields() -> impl for<'writer> FormatFields<'writer> {
+    let fields = fmt::format::debug_fn(|writer, field, value| match field.name() {
+        "message" => write!(writer, "{}", Printable(format_args!("{value:?}"))),
+        name => write!(writer, "{name}={}", Printable(format_args!("{value:?}"))),
+    });
+    fields.delimited(" ")
 }
 
 /// Whether a program reads the log.

@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use controller::failure::{Exit, Fields};
 use indicatif::MultiProgress;
+use metadata_core::foreign_text::Printable;
 
 use super::progress::Progress;
 use super::{VerbResult, log};
@@ -95,12 +96,12 @@ impl Shell {
     }
 }
 
-/// Prints a line. The reader may be gone (`xtask ... | head`), which is not a reason to fail.
+/// Prints one line, with its control characters escaped, because it may quote names from ZooKeeper. The reader may be gone (`xtask ... | head`), which is not a reason to fail.
 ///
 /// It locks the bars first and then the stream, as for a line of the log, because two threads with different orders
 /// could deadlock. So the caller must not have locked `stream`.
 pub(super) fn print(stream: &mut impl Write, line: impl Display) {
-    let line = format!("{line}\n");
+    let line = format!("{}\n", Printable(line));
     let written = beside_the_bars(|| stream.write_all(line.as_bytes()).and_then(|()| stream.flush()));
     drop(written);
 }
@@ -137,6 +138,13 @@ mod tests {
             _ = done.send(());
         });
         assert!(is_done.recv_timeout(Duration::from_secs(30)).is_ok(), "they wait for each other");
+    }
+
+    #[test]
+    fn a_name_can_neither_forge_a_line_nor_control_the_terminal() {
+        let mut printed = Vec::new();
+        print(&mut printed, "rack a\n$ b\x1b[2K");
+        assert_eq!(printed, b"rack a\\n$ b\\u001b[2K\n");
     }
 
     #[test]

@@ -2,8 +2,10 @@
 
 use kafka_config::SecurityProtocol;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
 
-use super::Known;
+use super::{Choices, Known};
 use crate::cli::CONTROLLER;
 
 /// The controllers' ports: for each other, for brokers in ZooKeeper mode, and for brokers in KRaft mode. Those for the
@@ -20,27 +22,31 @@ const FILE: &str = "/etc/zk2kraft/kafka.properties";
 pub(super) const RELEASE: &str = "/opt/kafka_2.13-4.4.0";
 
 impl Known {
-    /// A verb that asks the controllers.
-    pub(super) fn asking(&self, verb: &str) -> String {
-        format!("zk2kraft {verb}{}", self.choices.controllers_flags)
+    /// A verb, with its own flags, that asks the controllers.
+    pub(super) fn asking(&self, verb: &ShellCommand) -> ShellCommand {
+        shell_command!("zk2kraft {}{}", verb, self.choices.controllers_flags)
     }
 
     /// A verb that checks ZooKeeper and the brokers.
-    pub(super) fn checking(&self, verb: &str) -> String {
-        let mode = if self.choices.migration_mode { " --migration-mode" } else { "" };
-        format!("zk2kraft {verb}{}{mode}", self.cluster_flags())
+    pub(super) fn checking(&self, verb: &str) -> ShellCommand {
+        let mut command = shell_command!("zk2kraft {}{}", verb, self.cluster_flags());
+        if self.choices.migration_mode {
+            command += shell_command!(" --migration-mode");
+        }
+        command
     }
 
     /// The check that was made for this runbook.
-    pub(super) fn preflight(&self) -> String {
+    pub(super) fn preflight(&self) -> ShellCommand {
         let ids: Vec<_> = self.choices.controllers.iter().map(|(id, _)| id.to_string()).collect();
-        format!("{} --node-ids {}{}", self.checking("preflight"), ids.join(","), self.choices.files_flags)
+        shell_command!("{} --node-ids {}{}", self.checking("preflight"), ids.join(","), self.choices.files_flags)
     }
 
-    fn cluster_flags(&self) -> String {
+    fn cluster_flags(&self) -> ShellCommand {
+        let Choices { zookeeper_flags, client_flag, version_flag, .. } = &self.choices;
         let between = self.inter_broker_listener.as_ref().filter(|name| *name != "PLAINTEXT");
-        let between = between.map(|name| format!(" --inter-broker-listener {name}")).unwrap_or_default();
-        format!("{}{}{}{between}", self.choices.zookeeper_flags, self.choices.client_flag, self.choices.version_flag)
+        let between = between.map(|name| shell_command!(" --inter-broker-listener {}", name)).unwrap_or_default();
+        shell_command!("{}{}{}{}", zookeeper_flags, client_flag, version_flag, between)
     }
 
     /// The listeners at which only clients are, each with the controllers' port for it. A controller can't pass a
@@ -86,51 +92,61 @@ impl Known {
     }
 
     /// The command of each controller.
-    pub(super) fn migrate(&self) -> Vec<String> {
+    pub(super) fn migrate(&self) -> Vec<ShellCommand> {
         let controllers = &self.choices.controllers;
         let at =
             |port| controllers.iter().map(|(id, host)| format!("{id}@{host}:{port}")).collect::<Vec<_>>().join(",");
         let mut shared =
-            format!("{} --quorum-voters {} --broker-voters {}", self.cluster_flags(), at(QUORUM), at(KRAFT));
+            shell_command!("{} --quorum-voters {} --broker-voters {}", self.cluster_flags(), at(QUORUM), at(KRAFT));
         if !self.choices.has_file && self.lacking_in_file().is_some() {
-            shared += &format!(" --zookeeper-config {FILE}");
+            shared += shell_command!(" --zookeeper-config {}", FILE);
         }
         if self.choices.has_hidden_settings {
-            shared += " --broker-config /etc/kafka/copy-of-a-brokers-server.properties";
+            shared += shell_command!(" --broker-config /etc/kafka/copy-of-a-brokers-server.properties");
         }
         if !self.choices.migration_mode {
-            shared += &format!(" --one-restart {}", at(ONE_RESTART));
+            shared += shell_command!(" --one-restart {}", at(ONE_RESTART));
         }
-        shared.extend(self.client_listeners().map(|(name, port)| format!(" --client-listener {name}={}", at(port))));
-        let (certificate, key, authorities) =
-            ("/etc/kafka/controller.pem", "/etc/kafka/controller.key", "/etc/kafka/ca.pem");
+        for (name, port) in self.client_listeners() {
+            shared += shell_command!(" --client-listener {}={}", name, at(port));
+        }
         if self.has_tls() {
-            shared += &format!(
-                " --broker-listener-cert {certificate} --broker-listener-key {key} --broker-listener-ca {authorities}"
+            shared += shell_command!(
+                " --broker-listener-cert /etc/kafka/controller.pem --broker-listener-key /etc/kafka/controller.key \
+                 --broker-listener-ca /etc/kafka/ca.pem"
             );
         }
-        // The log that controllers send each other has the credentials of the cluster's users.
+        // The log that controllers send each other has the credentials of the cluster's users. It has its own authority,
+        // so that no certificate of a broker or a client counts there.
         if self.is_secured() {
-            shared +=
-                &format!(" --quorum-certificate {certificate} --quorum-key {key} --quorum-authorities {authorities}");
+            shared += shell_command!(
+                " --quorum-certificate /etc/zk2kraft/quorum.pem --quorum-key /etc/zk2kraft/quorum.key \
+                 --quorum-authorities /etc/zk2kraft/quorum-ca.pem"
+            );
         }
         // This verb first prints the settings that brokers need for the migration mode.
         let verb = if self.choices.migration_mode { "controller" } else { "migrate" };
         let command = |(id, host): &(i32, String)| {
-            format!(
-                "zk2kraft {verb} --data-dir /var/lib/zk2kraft/{id} --node-id {id} --broker-listener {host}:{KRAFT} \
-                 --listen-metrics {host}:{METRICS}{shared}"
+            shell_command!(
+                "zk2kraft {0} --data-dir /var/lib/zk2kraft/{1} --node-id {1} --broker-listener {2}:{3} \
+                 --listen-metrics {2}:{4}{5}",
+                verb,
+                id,
+                host,
+                KRAFT,
+                METRICS,
+                shared
             )
         };
         controllers.iter().map(command).collect()
     }
 
-    pub(super) fn roll(&self) -> String {
-        format!(
-            "{} --at-once {} --config 'ssh {{host}} sudo cat /etc/kafka/server.properties' \
-             --restart 'ssh {{host}} sudo restart-in-kraft-mode {RELEASE}'",
-            self.asking("roll"),
-            self.choices.at_once.max(1)
+    pub(super) fn roll(&self) -> ShellCommand {
+        shell_command!(
+            "{} --at-once {} --config 'ssh {{host}} sudo cat /etc/kafka/server.properties' --restart {}",
+            self.asking(&shell_command!("roll")),
+            self.choices.at_once.max(1),
+            format!("ssh {{host}} sudo restart-in-kraft-mode {RELEASE}")
         )
     }
 

@@ -7,6 +7,7 @@ use controller::finding::{Finding, Severity, grouped};
 use controller::fit::registered;
 use controller::roll::{RollQuestion, Schedule, schedule};
 use kafka_config::SecurityProtocol;
+use metadata_core::foreign_text::ShellCommand;
 
 use crate::preflight::Cluster;
 
@@ -26,15 +27,15 @@ pub enum Reached {
     HandedOver,
 }
 
-/// What the operator has chosen. Flags are ready for a shell, and each begins with a space.
+/// What the operator has chosen. Each flag begins with a space.
 #[derive(Debug, Clone, Default)]
 pub struct Choices {
     /// The controllers' ids, and their machines.
     pub controllers: Vec<(i32, String)>,
     /// The flags with which verbs find the controllers.
-    pub controllers_flags: String,
+    pub controllers_flags: ShellCommand,
     /// The flags with which they find ZooKeeper.
-    pub zookeeper_flags: String,
+    pub zookeeper_flags: ShellCommand,
     /// Whether these name a file for the controllers.
     pub has_file: bool,
     /// `listener.security.protocol.map` in that file.
@@ -42,11 +43,11 @@ pub struct Choices {
     /// Whether that file has settings that running brokers hide, so that the controllers need a broker's file.
     pub has_hidden_settings: bool,
     /// `--broker-client-config`, if it was given.
-    pub client_flag: String,
+    pub client_flag: ShellCommand,
     /// `--metadata-version`, unless it is the default.
-    pub version_flag: String,
+    pub version_flag: ShellCommand,
     /// `--broker-config` for each of the brokers' files.
-    pub files_flags: String,
+    pub files_flags: ShellCommand,
     /// The listener between brokers, if the operator has named it.
     pub inter_broker_listener: Option<String>,
     /// Whether each broker is first restarted with migration settings.

@@ -11,7 +11,8 @@ mod steps;
 mod tests;
 mod text;
 
-use serde::Serialize;
+use metadata_core::foreign_text::ShellCommand;
+use serde::{Serialize, Serializer};
 
 pub use self::known::{Choices, Known, Reached};
 pub(crate) use self::steps::{HALF_WAY, RETURN_BROKERS, ROLLBACK, WORST_CASE};
@@ -47,7 +48,8 @@ pub struct Step {
     /// What must hold before it.
     pub requires: String,
     /// The commands to type.
-    pub commands: Vec<String>,
+    #[serde(serialize_with = "serialize_commands")]
+    pub commands: Vec<ShellCommand>,
     /// What clients notice.
     pub clients: &'static str,
     /// How to go back from there, and how long that takes.
@@ -56,6 +58,10 @@ pub struct Step {
     pub minutes: u64,
     /// Whether it is done.
     pub state: State,
+}
+
+fn serialize_commands<S: Serializer>(commands: &[ShellCommand], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(commands.iter().map(ToString::to_string))
 }
 
 /// Brokers that are restarted at the same time; or all that are done, or held back.

@@ -1,5 +1,8 @@
 //! The steps of a migration. Times and memory are rounded up from the measurements in `docs/proof.md`.
 
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
+
 use super::commands::RELEASE;
 use super::{Known, Need, Reached, Restart, Runbook, State, Step, When, in_hours};
 
@@ -28,7 +31,7 @@ impl Runbook {
 
 impl Step {
     /// A step that changes nothing in the cluster.
-    fn new(when: When, state: State, what: impl Into<String>, commands: Vec<String>) -> Self {
+    fn new(when: When, state: State, what: impl Into<String>, commands: Vec<ShellCommand>) -> Self {
         let back = "nothing was changed".to_owned();
         Self { when, what: what.into(), requires: String::new(), commands, clients: "nothing", back, minutes: 0, state }
     }
@@ -40,7 +43,7 @@ impl Known {
     }
 
     /// The commands of a step before the takeover. Afterwards they are of no use, and ZooKeeper no longer has the listeners.
-    fn early(&self, commands: Vec<String>) -> Vec<String> {
+    fn early(&self, commands: Vec<ShellCommand>) -> Vec<ShellCommand> {
         if self.reached < Reached::DualWrite { commands } else { Vec::new() }
     }
 
@@ -61,6 +64,7 @@ impl Known {
                 "a login of the controllers at the brokers (`--broker-client-config`), among their `super.users`; with Kerberos a keytab for each",
             );
             accounts.push("a certificate for each controller, which brokers and clients trust");
+            accounts.push("another one for the quorum, with its host name, from an authority that signs nothing else");
         }
         let needs = [("Machines", machines), ("Ports", self.ports()), ("Accounts", accounts.join("; "))];
         needs.map(|(thing, what)| Need { thing, what }).into()
@@ -92,7 +96,7 @@ impl Known {
 
     fn takeover(&self) -> Vec<Step> {
         let state = if self.is_taking_over { State::Open } else { self.state(Reached::DualWrite) };
-        let backup = format!("zk2kraft backup{} --to zookeeper.backup", self.choices.zookeeper_flags);
+        let backup = shell_command!("zk2kraft backup{} --to zookeeper.backup", self.choices.zookeeper_flags);
         let copy_minutes = 1 + self.partitions as u64 / 500_000;
         if self.choices.migration_mode {
             let what = "Restart each broker with migration settings (docs/migration-mode.md). After the last one the \
@@ -103,7 +107,12 @@ impl Known {
                 back: "`zk2kraft rollback`, then restart the brokers without these settings, which takes as long again"
                     .to_owned(),
                 minutes: copy_minutes + self.choices.restart_minutes * self.racks.len() as u64,
-                ..Step::new(When::Night, state, what, self.early(vec![backup, self.asking("watch --until dual-write")]))
+                ..Step::new(
+                    When::Night,
+                    state,
+                    what,
+                    self.early(vec![backup, self.asking(&shell_command!("watch --until dual-write"))]),
+                )
             }];
         }
         let requires = "every broker runs, and `go --dry-run` finds nothing in the way";
@@ -114,7 +123,12 @@ impl Known {
                 requires: requires.to_owned(),
                 clients: OF_A_TAKEOVER,
                 back: "it goes back by itself".to_owned(),
-                ..Step::new(When::Before, State::Unknown, trial, self.early(vec![self.asking("go --trial 60")]))
+                ..Step::new(
+                    When::Before,
+                    State::Unknown,
+                    trial,
+                    self.early(vec![self.asking(&shell_command!("go --trial 60"))]),
+                )
             },
             Step {
                 requires: requires.to_owned(),
@@ -125,7 +139,11 @@ impl Known {
                     When::Night,
                     state,
                     what,
-                    self.early(vec![backup, self.asking("go --dry-run"), self.asking("go")]),
+                    self.early(vec![
+                        backup,
+                        self.asking(&shell_command!("go --dry-run")),
+                        self.asking(&shell_command!("go")),
+                    ]),
                 )
             },
         ]
@@ -182,17 +200,17 @@ impl Known {
                 in_hours(minutes(all))
             ),
             minutes: minutes(in_state(State::Open) + self.schedule.held_back.len()),
-            ..Step::new(When::Night, state, what, vec![format!("{} --dry-run", self.roll()), self.roll()])
+            ..Step::new(When::Night, state, what, vec![shell_command!("{} --dry-run", self.roll()), self.roll()])
         }
     }
 
     fn afterwards(&self) -> Vec<Step> {
         let step = |state, what: &str, commands| Step::new(When::Afterwards, state, what, commands);
         let dirs = || self.choices.controllers.iter().map(|(id, _)| format!("/var/lib/zk2kraft/{id}"));
-        let start = dirs().map(|dir| format!("kafka-server-start.sh {dir}/kafka.properties"));
-        let check = dirs()
-            .take(1)
-            .map(|dir| format!("zk2kraft hand-over --to 4.4 --wait 120 --data-dir {dir}{}", self.choices.client_flag));
+        let start = dirs().map(|dir| shell_command!("kafka-server-start.sh {}/kafka.properties", dir));
+        let check = dirs().take(1).map(|dir| {
+            shell_command!("zk2kraft hand-over --to 4.4 --wait 120 --data-dir {}{}", dir, self.choices.client_flag)
+        });
         let finalize = "Compare every znode with the log, and end the migration. ZooKeeper can then be shut down";
         let clients = "new topics and leader elections wait until Kafka's controllers run";
         let has_started = if self.reached == Reached::HandedOver { State::Unknown } else { State::Open };
@@ -200,7 +218,7 @@ impl Known {
             Step {
                 requires: "every broker runs in KRaft mode, and you no longer want to go back".to_owned(),
                 back: "there is none".to_owned(),
-                ..step(self.state(Reached::Finalized), finalize, vec![self.asking("finalize")])
+                ..step(self.state(Reached::Finalized), finalize, vec![self.asking(&shell_command!("finalize"))])
             },
             Step {
                 requires: "Kafka 4 is installed on the controllers' machines".to_owned(),
@@ -209,7 +227,7 @@ impl Known {
                 ..step(
                     self.state(Reached::HandedOver),
                     "Hand the log over. zk2kraft stops",
-                    vec![self.asking("hand-over --to 4.4")],
+                    vec![self.asking(&shell_command!("hand-over --to 4.4"))],
                 )
             },
             Step {

@@ -1,6 +1,9 @@
+use std::collections::BTreeSet;
+
 use controller::BrokerModes;
 use controller::roll::Schedule;
 use kafka_config::SecurityProtocol;
+use metadata_core::shell_command;
 
 use super::*;
 use crate::documents::assert_can_be_typed;
@@ -9,13 +12,13 @@ use crate::documents::assert_can_be_typed;
 fn known() -> Known {
     let choices = Choices {
         controllers: vec![(3000, "a".to_owned()), (3001, "b".to_owned())],
-        controllers_flags: " --data-dir a,b:/d".to_owned(),
-        zookeeper_flags: " --zookeeper z:2181/kafka".to_owned(),
+        controllers_flags: shell_command!(" --data-dir a,b:/d"),
+        zookeeper_flags: shell_command!(" --zookeeper z:2181/kafka"),
         has_file: true,
         protocol_map: Some("CLIENTS:SSL".to_owned()),
-        client_flag: " --broker-client-config c".to_owned(),
-        version_flag: " --metadata-version 3.8".to_owned(),
-        files_flags: " --broker-config 1.properties".to_owned(),
+        client_flag: shell_command!(" --broker-client-config c"),
+        version_flag: shell_command!(" --metadata-version 3.8"),
+        files_flags: shell_command!(" --broker-config 1.properties"),
         restart_minutes: 25,
         ..Choices::default()
     };
@@ -108,4 +111,18 @@ fn every_command_can_be_typed_and_has_the_listeners_of_this_cluster() {
         assert!(second.contains("--inter-broker-listener INTERNAL") && second.contains("--broker-listener b:9093"));
         assert_eq!(second.contains("--client-listener CLIENTS=3000@a:9094,3001@b:9094"), has_clients, "{second}");
     }
+}
+
+#[test]
+fn a_listeners_name_is_never_shell_syntax() {
+    let (between, clients) = ("A;echo injected;#", "B'$(echo injected)");
+    let listeners = [between, clients].map(|name| (name.to_owned(), SecurityProtocol::PLAINTEXT)).into();
+    let known = Known { listeners, inter_broker_listener: Some(between.to_owned()), ..known() };
+    let commands = Runbook::of(&known).steps.into_iter().flat_map(|step| step.commands);
+    let script: Vec<_> = commands.filter(|it| it.starts_with("zk2kraft")).map(|it| it.to_string()).collect();
+    let script = format!("zk2kraft() {{ printf '%s\\n' \"$@\"; }}\n{}", script.join("\n"));
+    let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+    let words = String::from_utf8(output.stdout).unwrap();
+    let with_names: BTreeSet<_> = words.lines().filter(|word| word.contains("injected")).collect();
+    assert_eq!(with_names, [between, &format!("{clients}=3000@a:9094,3001@b:9094")].into());
 }

@@ -9,6 +9,7 @@ use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, Properties, differences};
 use metadata_core::id::NodeId;
+use metadata_core::shell_command;
 
 /// Refuses a dynamic map of security protocols without the controllers' listener. It replaces the map in the file, and
 /// Kafka then applies none of the broker's dynamic configs.
@@ -22,12 +23,14 @@ pub(crate) fn map_has_controllers(
     let is_theirs = |entry: &&str| entry.trim().split(':').next() == Some(listener);
     let written = new.get(PROTOCOL_MAP).and_then(|map| map.split(',').find(is_theirs));
     let Some(theirs) = written.filter(|_| !map.split(',').any(|entry| is_theirs(&entry))) else { return Ok(()) };
+    let command = shell_command!(
+        "kafka-configs.sh --bootstrap-server HOST:PORT --entity-type brokers --entity-name {} --alter --add-config {}",
+        id.0,
+        format!("{PROTOCOL_MAP}=[{map},{theirs}]")
+    );
     Err(Failure::failed(format!("broker {id} would ignore its dynamic configs in KRaft mode"))
         .why(format!("its dynamic config {PROTOCOL_MAP} lacks the controllers' listener {listener}"))
-        .next(format!(
-            "kafka-configs.sh --bootstrap-server HOST:PORT --entity-type brokers --entity-name {id} --alter --add-config \
-             '{PROTOCOL_MAP}=[{map},{theirs}]', then run this again"
-        )))
+        .next(format!("{command}, then run this again")))
 }
 
 pub(crate) fn not_started(id: NodeId, refusals: Vec<String>) -> Failure {

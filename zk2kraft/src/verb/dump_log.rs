@@ -9,6 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use controller::control::is_held;
 use controller::failure::{Failure, blocking};
 use controller::is_torn_end;
+use metadata_core::foreign_text::Printable;
 use metadata_core::record::{FieldValue, Fields as RecordFields, RecordKind};
 use serde_json::{Map, Value, json};
 use store_kraft::log::{Damage, Dump, DumpItem, DumpedBatch, DumpedRecord, RecordContent, UnknownRecord, Unreadable};
@@ -58,7 +59,7 @@ fn dump(args: &Args, held: bool, out: &mut impl Write, shell: &Shell) -> VerbRes
     let mut damage = Vec::new();
     let mut line = |line: Value| {
         // As above: the counts are useful even without a reader.
-        drop(writeln!(out, "{line}"));
+        drop(writeln!(out, "{}", Printable(line)));
     };
     let items = Dump::open(&args.path).map_err(|error| {
         Failure::from(error).next("name a data directory, its __cluster_metadata-0, or a file of it")

@@ -26,7 +26,9 @@ use metadata_core::record::ZkMigrationState;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use crate::cli::{BrokersArgs, Interrupt, Outcome, QuorumArgs, Shell, VerbResult, ZooKeeper, ZooKeeperArgs};
+use crate::cli::{
+    BrokersArgs, Interrupt, Outcome, QuorumArgs, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, raise_open_files_limit,
+};
 use crate::follow::{Followed, Until, follow, manifest};
 
 /// The share of ZooKeeper's topics that a full sync may delete by default.
@@ -255,6 +257,7 @@ pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, s
     for note in serving.notes.iter().filter(|_| brokers.is_some()) {
         shell.note(format_args!("note: {note}"));
     }
+    raise_open_files_limit();
     let controller = start(&args, &zookeeper, data_dir, brokers, serving, successor, interceptor).await?;
     if let Some(note) = version_note(args.metadata_version, controller.status().await.metadata_version.as_deref()) {
         shell.note(note);
@@ -528,18 +531,6 @@ fn fields(last: &StatusReport) -> Vec<(String, Value)> {
     let mut fields = crate::cli::fields_of(last);
     fields.push(("peak_resident_bytes".to_owned(), peak_resident_bytes().into()));
     fields
-}
-
-/// A flag with its value for a shell, after a space.
-pub(super) fn flag(name: &str, value: impl AsRef<Path>) -> String {
-    format!(" --{name} {}", shell_word(value.as_ref()))
-}
-
-/// A path for a shell, in quotes if it needs them.
-pub(super) fn shell_word(path: &Path) -> String {
-    let text = path.display().to_string();
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+=:,@%".contains(c);
-    if !text.is_empty() && text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use controller::failure::Failure;
 use controller::hand_over::HandedOver;
 use metadata_core::record::ZkMigrationState;
+use metadata_core::shell_command;
 
-use super::migrate::flag;
 use super::output::Output;
 use super::preflight::{self, Examined};
 use super::{status, watch};
@@ -73,8 +73,10 @@ impl NightArgs {
             }
         };
         let choices = Choices {
-            controllers_flags: flag("data-dir", format!("{}:/var/lib/zk2kraft", machines.join(",")))
-                + &flag("reach", "ssh {host} sudo"),
+            controllers_flags: shell_command!(
+                " --data-dir {}:/var/lib/zk2kraft --reach 'ssh {{host}} sudo'",
+                machines.join(",")
+            ),
             controllers: ids.iter().copied().zip(machines).collect(),
             at_once: self.at_once,
             restart_minutes: self.restart_minutes.into(),
@@ -137,9 +139,9 @@ async fn ask_controllers(known: &mut Known, data_dir: &Path, reach: &str) -> Res
     }
     known.is_taking_over = status.taking_over;
     known.lacks_controllers = status.quorum.is_some_and(|quorum| !quorum.out_of_step().is_empty());
-    known.choices.controllers_flags = flag("data-dir", data_dir);
+    known.choices.controllers_flags = shell_command!(" --data-dir {}", data_dir);
     if reach != REACH {
-        known.choices.controllers_flags += &flag("reach", reach);
+        known.choices.controllers_flags += shell_command!(" --reach {}", reach);
     }
     Ok(status.cluster_id)
 }

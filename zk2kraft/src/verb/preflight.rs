@@ -10,8 +10,8 @@ use controller::words::counted;
 use kafka_config::BrokerConfig;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
+use metadata_core::shell_command;
 
-use super::migrate::flag;
 use crate::backup;
 use crate::cli::{Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, channel_security};
 use crate::plan::Choices;
@@ -115,9 +115,11 @@ impl Args {
         let ZooKeeperArgs { zookeeper, zookeeper_config } = &self.zookeeper;
         // A plan that is made from a backup does not know the address.
         let unknown = zookeeper_config.is_none().then(|| "ZOOKEEPER:2181".to_owned());
-        let connect = zookeeper.as_ref().map(ToString::to_string).or(unknown).map(|it| flag("zookeeper", it));
-        let file = zookeeper_config.as_ref().map(|file| flag("zookeeper-config", file));
-        let client = self.way.broker_client_config.as_ref().map(|file| flag("broker-client-config", file));
+        let connect =
+            zookeeper.as_ref().map(ToString::to_string).or(unknown).map(|it| shell_command!(" --zookeeper {}", it));
+        let file = zookeeper_config.as_ref().map(|file| shell_command!(" --zookeeper-config {}", file));
+        let client =
+            self.way.broker_client_config.as_ref().map(|file| shell_command!(" --broker-client-config {}", file));
         let version = Some(self.metadata_version).filter(|it| *it != MetadataVersion::LATEST_PRODUCTION);
         let plan = Plan::read(&self.zookeeper)?;
         Ok(Choices {
@@ -126,10 +128,12 @@ impl Args {
             protocol_map: plan.protocol_map,
             zookeeper_flags: connect.into_iter().chain(file).collect(),
             client_flag: client.unwrap_or_default(),
-            version_flag: version.map(|it| flag("metadata-version", it.to_string())).unwrap_or_default(),
+            version_flag: version
+                .map(|it| shell_command!(" --metadata-version {}", it.to_string()))
+                .unwrap_or_default(),
             inter_broker_listener: self.way.inter_broker_listener.as_ref().map(|name| name.to_uppercase()),
             migration_mode: self.way.migration_mode,
-            files_flags: self.broker_config.iter().map(|file| flag("broker-config", file)).collect(),
+            files_flags: self.broker_config.iter().map(|file| shell_command!(" --broker-config {}", file)).collect(),
             ..Choices::default()
         })
     }
@@ -233,13 +237,14 @@ pub(super) fn by_severity(groups: &[Group<'_>]) -> String {
 /// The text of each group, but for at most [`SHOWN_MAX`] of each code.
 fn shown(groups: &[Group<'_>]) -> Vec<String> {
     let of_code = groups.chunk_by(|one, next| one.code == next.code);
+    let lines_of = |group: &Group<'_>| group.text().lines().map(str::to_owned).collect::<Vec<_>>();
     let lines = of_code.flat_map(|groups| {
         let more = groups.len().saturating_sub(SHOWN_MAX);
         let more = groups
             .first()
             .filter(|_| more > 0)
             .map(|group| format!("and {more} more causes of {}: --json has all", group.code.name()));
-        groups.iter().take(SHOWN_MAX).map(Group::text).chain(more)
+        groups.iter().take(SHOWN_MAX).flat_map(lines_of).chain(more)
     });
     lines.collect()
 }

@@ -11,9 +11,9 @@ use controller::{
     ControllerOptions, DataDir, Interceptor, RollbackOrder, RollbackReport, look_first, nothing_to_roll_back,
     rollback_on_disk,
 };
+use metadata_core::shell_command;
 
 use super::directory;
-use super::migrate::shell_word;
 use crate::cli::{Outcome, Shell, VerbResult, ZooKeeperArgs};
 use crate::companion;
 use crate::fleet::{Asked, ControllersArgs, Place};
@@ -76,9 +76,9 @@ pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, s
 /// The command that checks the result of a rollback. It names the ZooKeeper, because no controller runs any longer that
 /// knows it.
 fn look_again(path: &Path, args: &Args, report: &RollbackReport) -> String {
-    let command = format!("zk2kraft rollback --data-dir {} --zookeeper {}", shell_word(path), report.zookeeper);
+    let command = shell_command!("zk2kraft rollback --data-dir {} --zookeeper {}", path, report.zookeeper);
     match &args.zookeeper.zookeeper_config {
-        Some(file) => format!("`{command} --zookeeper-config {}`", shell_word(file)),
+        Some(file) => format!("`{}`", shell_command!("{} --zookeeper-config {}", command, file)),
         None => {
             format!("`{command}`, with the --zookeeper-config of `migrate` if ZooKeeper requires TLS or authentication")
         }

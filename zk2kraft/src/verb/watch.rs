@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use controller::failure::{Failure, Fields};
+use controller::failure::{Failure, Fields, labelled_lines};
 use controller::{Seal, StatusReport};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -167,8 +167,8 @@ fn stage(status: &StatusReport) -> Option<Stage> {
 /// The part of a status whose changes are worth printing: no times and no counts.
 fn headline(status: &StatusReport) -> Vec<String> {
     let mut lines = vec![format!("{} (log: {})", status.state(), status.migration_state)];
-    lines.extend(status.reason.iter().map(|reason| format!("  waits: {reason}")));
-    lines.extend(status.warnings.iter().map(|warning| format!("  WARNING: {warning}")));
+    lines.extend(status.reason.iter().flat_map(|reason| labelled_lines("  waits: ", reason)));
+    lines.extend(status.warnings.iter().flat_map(|warning| labelled_lines("  WARNING: ", warning)));
     let ids: Vec<_> = status.brokers.iter().map(|broker| broker.id.to_string()).collect();
     if !ids.is_empty() {
         lines.push(format!("  brokers in ZooKeeper mode: {}", ids.join(", ")));

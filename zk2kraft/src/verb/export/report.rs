@@ -6,6 +6,7 @@ use controller::failure::Failure;
 use kafka_config::Voters;
 use kafka_config::kraft_mode::removed::{Advice, advice_of_all};
 use kafka_config::kraft_mode::{PASSWORD, Quorum, needed_at_start, shown};
+use metadata_core::foreign_text::Printable;
 use metadata_core::id::{NodeId, Offset};
 use serde::Serialize;
 use serde_json::json;
@@ -44,8 +45,9 @@ pub(super) fn print_records(plan: &Plan) -> Result<(), Failure> {
         // In the snapshot its header comes first.
         let offset = Offset(i64::try_from(number).unwrap_or(i64::MAX - 1) + 1);
         let content = Ok(RecordContent::Metadata(record));
+        let line = record_line(&DumpedRecord { offset, value_len: frame.len(), content }, false);
         // The reader may be gone, which is not a reason to fail.
-        drop(writeln!(out, "{}", record_line(&DumpedRecord { offset, value_len: frame.len(), content }, false)));
+        drop(writeln!(out, "{}", Printable(line)));
     }
     drop(out.flush());
     Ok(())
