@@ -157,6 +157,11 @@ impl<'a> Cluster<'a> {
         self.operator.status().await["quorum"]["leader"].as_i64()?.try_into().ok().map(NodeId)
     }
 
+    /// The object of `status --json` for one controller, or null.
+    pub(crate) async fn status_of(&self, id: i32) -> serde_json::Value {
+        Operator::new(self.run, self.controllers.folder.join(format!("controller-{id}"))).status().await
+    }
+
     /// Whether `status` says that the controllers write every change to ZooKeeper.
     pub(crate) async fn dual_writes(&self) -> bool {
         self.operator.status().await["driver_state"] == "DUAL_WRITE"

@@ -1,11 +1,14 @@
 //! Our controllers: `migrate`, each a process.
 
 use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use controller::failure::Failure;
 use kafka_config::Voters;
 use metadata_core::id::NodeId;
+use metadata_core::shell_command;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use zk2kraft::fleet::{Fleet, FleetSpec};
@@ -68,6 +71,17 @@ impl Controllers {
         self.folder.with_extension("properties")
     }
 
+    /// Has a shell run `script` before each later start. It may change the arguments in `$@`.
+    pub(crate) fn precede_with(&mut self, script: &str) -> Result<(), Failure> {
+        let wrapper = self.folder.with_extension("sh");
+        let text = format!("#!/bin/sh\n{script}\n{}\n", shell_command!(r#"exec {} "$@""#, self.program));
+        std::fs::write(&wrapper, text)
+            .and_then(|()| std::fs::set_permissions(&wrapper, Permissions::from_mode(0o700)))
+            .map_err(Failure::unwritten(&wrapper))?;
+        self.program = wrapper;
+        Ok(())
+    }
+
     /// Starts all of them with these additional flags, without waiting. Those that still run are killed first.
     pub(crate) fn launch(&mut self, flags: &[&str]) -> Result<(), Failure> {
         self.kill();
@@ -110,15 +124,36 @@ impl Controllers {
 
     /// Whether the log of one of them has this text.
     pub(crate) fn has_logged(&self, text: &str) -> bool {
-        let logs = self.fleet.iter().flat_map(|fleet| self.voters.0.keys().map(|id| fleet.log_file(*id)));
-        logs.filter_map(|file| std::fs::read_to_string(file).ok()).any(|log| log.contains(text))
+        self.logs().any(|log| log.contains(text))
+    }
+
+    /// How many warnings in their logs have this text. Warnings are logged without `--verbose` too.
+    pub(crate) fn count_warnings(&self, text: &str) -> usize {
+        self.logs().map(|log| log.lines().filter(|line| line.contains(" WARN ") && line.contains(text)).count()).sum()
+    }
+
+    fn logs(&self) -> impl Iterator<Item = String> {
+        let files = self.fleet.iter().flat_map(|fleet| self.voters.0.keys().map(|id| fleet.log_file(*id)));
+        files.filter_map(|file| std::fs::read_to_string(file).ok())
+    }
+
+    /// The resident memory of one of them, in MiB.
+    pub(crate) fn resident_mib(&self, id: NodeId) -> Option<u64> {
+        let pid = self.fleet.as_ref()?.members().get(&id)?.pid().to_string();
+        let output = std::process::Command::new("ps").args(["-o", "rss=", "-p", &pid]).output().ok()?;
+        String::from_utf8(output.stdout).ok()?.trim().parse().ok().map(|kib: u64| kib / 1024)
+    }
+
+    /// Where one of them serves `/metrics` and `/health`.
+    pub(crate) fn metrics_address(&self, id: NodeId) -> Option<String> {
+        let log = std::fs::read_to_string(self.fleet.as_ref()?.log_file(id)).ok()?;
+        Some(log.rsplit_once("metrics at http://")?.1.split_once('/')?.0.to_owned())
     }
 
     /// The HTTP status of `/health` at one of them, and the body.
     pub(super) async fn health(&self, id: NodeId) -> Option<(u16, String)> {
-        let log = std::fs::read_to_string(self.fleet.as_ref()?.log_file(id)).ok()?;
-        let address = log.rsplit_once("metrics at http://")?.1.split_once('/')?.0;
-        let mut stream = TcpStream::connect(address).await.ok()?;
+        let address = self.metrics_address(id)?;
+        let mut stream = TcpStream::connect(&address).await.ok()?;
         let request = format!("GET /health HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.ok()?;
         let mut response = String::new();

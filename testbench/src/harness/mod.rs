@@ -1,4 +1,4 @@
-//! What the scenarios of `interop faults` and the histories of `twin` are made of: a small real cluster, an operator, clients, and a record of the checks.
+//! What the scenarios of `interop faults` and `interop hostile` and the histories of `twin` are made of: a small real cluster, an operator, clients, and a record of the checks.
 //!
 //! - [`Run`] is one run of one scenario: its folder, its transcript and its checks.
 //! - [`Cluster`] has a ZooKeeper, brokers, our controllers, an operator who types the verbs, and a client.

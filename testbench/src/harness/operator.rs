@@ -49,8 +49,8 @@ impl<'a> Operator<'a> {
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.run.program);
         command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
-        // It runs before there are controllers.
-        if arguments.first() != Some(&"preflight") {
+        // These run before there are controllers.
+        if !matches!(arguments.first(), Some(&("preflight" | "plan" | "rehearse"))) {
             command.arg("--data-dir").arg(&self.data_dir);
         }
         command

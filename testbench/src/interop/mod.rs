@@ -14,6 +14,7 @@ mod controllers_login;
 mod differential;
 mod faults;
 mod findings;
+mod hostile;
 mod issuer;
 mod kafka_reads;
 mod kafka_tests;
@@ -23,6 +24,7 @@ mod online;
 mod part;
 mod populate;
 mod reads_kafka;
+mod scenario;
 mod source;
 mod view;
 
@@ -30,7 +32,6 @@ pub use self::boot::{BootSpec, Booted};
 pub use self::capture::{Captured, capture};
 pub use self::cluster::{ClusterSpec, PASSWORD_ENCODER_SECRET, TOKEN_SECRET, ZkModeCluster};
 pub(crate) use self::configurations::{Shape, shapes};
-pub use self::faults::FaultsOptions;
 pub use self::findings::Findings;
 pub use self::kafka_tests::{Judged, KafkaTestsOptions};
 pub use self::lab::Lab;
@@ -40,4 +41,5 @@ pub use self::populate::{
     AclEntry, Grant, HalfDone, MadeBrokerConfig, MadeQuota, MadeToken, MadeTopic, MadeUser, Pattern, PopulateOptions,
     Populated, QuotaEntity, Resource, consume, leave_half_done, populate,
 };
+pub use self::scenario::ScenarioOptions;
 pub use self::view::{ClusterAddress, View, login};

@@ -6,8 +6,10 @@ use clap::ValueEnum;
 use controller::failure::{Failure, Fields};
 use serde::Serialize;
 
+use super::faults::FAULTS;
+use super::hostile::ATTACKS;
 use super::{
-    FaultsOptions, Findings, KafkaTestsOptions, Lab, OnlineOptions, configurations, differential, faults, kafka_reads,
+    Findings, KafkaTestsOptions, Lab, OnlineOptions, ScenarioOptions, configurations, differential, kafka_reads,
     kafka_tests, offline, online, reads_kafka,
 };
 
@@ -20,6 +22,8 @@ pub enum Part {
     Differential,
     /// Disks, brokers, networks and ZooKeeper fail while our controllers govern, and no message is lost
     Faults,
+    /// Clients without rights attack the controllers, and change nothing and keep no broker out
+    Hostile,
     /// Kafka's tools read our logs and snapshots, and a KRaft cluster boots from an exported directory
     KafkaReads,
     /// Apache Kafka's own integration tests pass with our controller in place of Kafka's
@@ -41,8 +45,8 @@ pub struct PartOptions {
     pub keep: Option<PathBuf>,
     /// The configurations to run, by name; all if there are none.
     pub configurations: Vec<String>,
-    /// The options of `faults`.
-    pub faults: FaultsOptions,
+    /// The options of `faults` and `hostile`.
+    pub scenarios: ScenarioOptions,
     /// The runs of `online`, in order.
     pub online: Vec<OnlineOptions>,
     /// The options of `kafka-tests`.
@@ -92,11 +96,24 @@ impl Part {
             Self::Configurations => "configurations",
             Self::Differential => "differential",
             Self::Faults => "faults",
+            Self::Hostile => "hostile",
             Self::KafkaReads => "kafka-reads",
             Self::KafkaTests => "kafka-tests",
             Self::Offline => "offline",
             Self::Online => "online",
             Self::ReadsKafka => "reads-kafka",
+        }
+    }
+
+    /// Checks the choice of scenarios before anything is started.
+    ///
+    /// # Errors
+    /// The part has no scenario of such a name, or the program is not a file.
+    pub fn check(self, scenarios: &ScenarioOptions) -> Result<(), Failure> {
+        match self {
+            Self::Faults => FAULTS.check(scenarios),
+            Self::Hostile => ATTACKS.check(scenarios),
+            _ => Ok(()),
         }
     }
 
@@ -106,7 +123,8 @@ impl Part {
         let found = match self {
             Self::Configurations => configurations::run(lab, &options).await,
             Self::Differential => differential::run(lab, options).await,
-            Self::Faults => faults::run(lab, &options.faults, options.quick).await,
+            Self::Faults => FAULTS.run(lab, &options.scenarios, options.quick).await,
+            Self::Hostile => ATTACKS.run(lab, &options.scenarios, options.quick).await,
             Self::KafkaReads => kafka_reads::run(lab, options).await,
             Self::KafkaTests => kafka_tests::run(lab, &options.kafka_tests, options.quick).await,
             Self::Offline => offline::run(lab, options).await,

@@ -33,5 +33,6 @@ pub use self::release::{Program, Release};
 pub use self::server::{KafkaServer, ServerSpec};
 pub use self::stand_in::StandIn;
 pub use self::wire::KafkaConnection;
+pub(crate) use self::wire::request_frame;
 pub use kafka_config::Properties;
 pub use kafka_config::private_file::write_private;

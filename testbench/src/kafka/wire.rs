@@ -63,6 +63,11 @@ impl KafkaConnection {
         Ok(Self { stream, correlation_id: 0 })
     }
 
+    /// The stream, for bytes that no correct client sends.
+    pub(crate) fn into_stream(self) -> Box<dyn Stream> {
+        self.stream
+    }
+
     /// Sends a request in the given version and waits for its answer, which has the same version.
     ///
     /// # Errors
@@ -90,7 +95,7 @@ impl KafkaConnection {
 }
 
 /// Encodes a request with its length and header.
-fn request_frame<R: Request>(request: &R, version: i16, correlation_id: i32) -> Result<Bytes, String> {
+pub(crate) fn request_frame<R: Request>(request: &R, version: i16, correlation_id: i32) -> Result<Bytes, String> {
     let key = R::KEY;
     let failed =
         |error: &dyn std::fmt::Display| format!("request {key} can't be encoded in version {version}: {error}");

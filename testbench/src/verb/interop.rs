@@ -10,8 +10,8 @@ use serde::Serialize;
 use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, columns};
 
 use crate::interop::{
-    Captured, FaultsOptions, Judged, KafkaTestsOptions, Lab, Login, OnlineOptions, Part, PartOptions, PartReport,
-    Phase, Whose, capture,
+    Captured, Judged, KafkaTestsOptions, Lab, Login, OnlineOptions, Part, PartOptions, PartReport, Phase,
+    ScenarioOptions, Whose, capture,
 };
 use crate::kafka::Release;
 use crate::repository_root;
@@ -28,6 +28,17 @@ pub(crate) struct Args {
     quick: bool,
 }
 
+#[derive(clap::Args)]
+struct ScenarioArgs {
+    /// The scenarios to run, by name or label, for example failed-disk, C1 or X4 [default: all]
+    #[arg(value_name = "NAME")]
+    names: Vec<String>,
+
+    /// Test this build of zk2kraft, for example one from before a fix [default: the present one]
+    #[arg(long, value_name = "PATH")]
+    program: Option<PathBuf>,
+}
+
 #[derive(Subcommand)]
 enum Command {
     /// Save znode trees that real ZooKeeper-mode clusters have made, for the tests of store-zk
@@ -41,15 +52,9 @@ enum Command {
     /// Migrate the same ZooKeeper with Kafka 3.9's own controller, and compare both logs record by record
     Differential,
     /// Let disks, brokers, networks and ZooKeeper fail while our controllers govern real brokers
-    Faults {
-        /// The scenarios to run, by name or label, for example failed-disk or C1 [default: all]
-        #[arg(value_name = "NAME")]
-        names: Vec<String>,
-
-        /// Test this build of zk2kraft, for example one from before a fix [default: the present one]
-        #[arg(long, value_name = "PATH")]
-        program: Option<PathBuf>,
-    },
+    Faults(ScenarioArgs),
+    /// Attack our controllers as a client without rights, with floods and with forged znodes, on the loopback interface
+    Hostile(ScenarioArgs),
     /// Have Kafka's tools read our logs and snapshots, and boot a KRaft cluster from an exported directory
     KafkaReads,
     /// Run Apache Kafka's own integration tests with our controller in place of Kafka's
@@ -201,10 +206,11 @@ const COMPARED: [Whose; 3] = [Whose::Ours, Whose::Ours, Whose::Kafkas];
 
 const QUICK: [Part; 5] = [Part::Configurations, Part::Differential, Part::Faults, Part::KafkaReads, Part::KafkaTests];
 
-const ALL: [Part; 7] = [
+const ALL: [Part; 8] = [
     Part::Configurations,
     Part::Differential,
     Part::Faults,
+    Part::Hostile,
     Part::KafkaReads,
     Part::Offline,
     Part::Online,
@@ -269,7 +275,8 @@ impl Args {
         match &self.part {
             Some(Command::Configurations { .. }) => vec![Part::Configurations],
             Some(Command::Differential) => vec![Part::Differential],
-            Some(Command::Faults { .. }) => vec![Part::Faults],
+            Some(Command::Faults(_)) => vec![Part::Faults],
+            Some(Command::Hostile(_)) => vec![Part::Hostile],
             Some(Command::KafkaReads) => vec![Part::KafkaReads],
             Some(Command::KafkaTests(_)) => vec![Part::KafkaTests],
             Some(Command::Offline) => vec![Part::Offline],
@@ -296,11 +303,13 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         Some(Command::Configurations { names }) => names.clone(),
         _ => Vec::new(),
     };
-    let faults = match &args.part {
-        Some(Command::Faults { names, program }) => FaultsOptions { names: names.clone(), program: program.clone() },
-        _ => FaultsOptions::default(),
+    let scenarios = match &args.part {
+        Some(Command::Faults(chosen) | Command::Hostile(chosen)) => {
+            ScenarioOptions { names: chosen.names.clone(), program: chosen.program.clone() }
+        }
+        _ => ScenarioOptions::default(),
     };
-    faults.check()?;
+    args.parts().into_iter().try_for_each(|part| part.check(&scenarios))?;
     let online = match &args.part {
         Some(Command::Online(online)) => {
             online.check()?;
@@ -326,7 +335,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
             quick: args.quick,
             keep: keep.clone(),
             configurations: configurations.clone(),
-            faults: faults.clone(),
+            scenarios: scenarios.clone(),
             online: online.clone(),
             kafka_tests: kafka_tests.clone(),
         };

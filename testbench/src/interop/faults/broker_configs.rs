@@ -39,7 +39,10 @@ async fn ask_controller(cluster: &Cluster<'_>) -> Result<Vec<i16>, Failure> {
     Ok(codes)
 }
 
-pub(super) fn change_of_all_brokers(name: &'static str, value: &'static str) -> IncrementalAlterConfigsRequest {
+pub(in crate::interop) fn change_of_all_brokers(
+    name: &'static str,
+    value: &'static str,
+) -> IncrementalAlterConfigsRequest {
     let config = AlterableConfig::default()
         .with_name(StrBytes::from_static_str(name))
         .with_value(Some(StrBytes::from_static_str(value)));

@@ -16,7 +16,6 @@ mod failed_disk;
 mod failing_trial;
 mod hasty_rollback;
 mod hidden_settings;
-mod host_acls;
 mod interrupted_takeover;
 mod late_topics;
 mod left_out_broker;
@@ -28,7 +27,6 @@ mod recreated_topic;
 mod refused_log;
 mod regranted_right;
 mod removed_flag;
-mod report;
 mod restored_zookeeper;
 mod two_leaders;
 mod unanswered_rollback;
@@ -38,33 +36,8 @@ mod vanishing_brokers;
 mod without_go;
 mod wrong_moment;
 
-use std::path::PathBuf;
-
-use controller::failure::Failure;
-use futures::future::LocalBoxFuture;
-
-use self::report::ScenarioReport;
-use super::{Findings, Lab};
-use crate::harness::Run;
-use crate::own;
-
-/// The options of `interop faults`.
-#[derive(Debug, Clone, Default)]
-pub struct FaultsOptions {
-    /// The scenarios to run, by name or label; all if there are none.
-    pub names: Vec<String>,
-    /// The build of zk2kraft to test; by default the one in this program.
-    pub program: Option<PathBuf>,
-}
-
-/// A fault, and how to provoke it.
-struct Scenario {
-    name: &'static str,
-    /// The numbers of the findings that it stands for.
-    labels: &'static [&'static str],
-    /// Records its checks in the run. An error means that it could not go on, not that a check has failed.
-    run: fn(&Run) -> LocalBoxFuture<'_, Result<(), Failure>>,
-}
+pub(super) use self::broker_configs::change_of_all_brokers;
+use super::scenario::{Catalog, Scenario};
 
 const SCENARIOS: &[Scenario] = &[
     Scenario { name: "failed-disk", labels: &["C1"], run: |run| Box::pin(failed_disk::run(run)) },
@@ -126,97 +99,13 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "unseen-topics", labels: &[], run: |run| Box::pin(late_topics::run_unseen(run)) },
     Scenario { name: "slow-election", labels: &[], run: |run| Box::pin(late_topics::run_slow_election(run)) },
     Scenario { name: "broker-configs", labels: &[], run: |run| Box::pin(broker_configs::run(run)) },
-    Scenario { name: "host-acls", labels: &[], run: |run| Box::pin(host_acls::run(run)) },
     Scenario { name: "refused-log", labels: &[], run: |run| Box::pin(refused_log::run(run)) },
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
 ];
 
-/// The sample for CI: faults that once lost messages.
-const QUICK: [&str; 4] = ["failed-disk", "unseen-restart", "deleted-controller", "down-at-go"];
-
-impl Scenario {
-    fn is_called(&self, name: &str) -> bool {
-        self.name == name || self.labels.iter().any(|label| label.eq_ignore_ascii_case(name))
-    }
-}
-
-impl FaultsOptions {
-    /// Checks the options before anything is started.
-    ///
-    /// # Errors
-    /// No scenario has one of the names, or the program is not a file.
-    pub fn check(&self) -> Result<(), Failure> {
-        if let Some(unknown) = self.names.iter().find(|name| !SCENARIOS.iter().any(|it| it.is_called(name))) {
-            let known: Vec<_> = SCENARIOS.iter().map(|it| format!("{} ({})", it.name, it.labels.join(", "))).collect();
-            let next = format!("choose from {}", known.join(", ").replace(" ()", ""));
-            return Err(Failure::usage(format!("there is no scenario {unknown}")).next(next));
-        }
-        own::tested_program(self.program.as_deref()).map(drop)
-    }
-
-    fn scenarios(&self, quick: bool) -> impl Iterator<Item = &'static Scenario> {
-        SCENARIOS.iter().filter(move |scenario| match self.names.as_slice() {
-            [] => !quick || QUICK.contains(&scenario.name),
-            names => names.iter().any(|name| scenario.is_called(name)),
-        })
-    }
-}
-
-pub(super) async fn run(lab: &Lab, options: &FaultsOptions, quick: bool) -> Result<Findings, Failure> {
-    let program = own::tested_program(options.program.as_deref())?;
-    let mut reports = Vec::new();
-    for scenario in options.scenarios(quick) {
-        lab.note(format_args!("{}:", scenario.name));
-        let run = Run::new(Lab::new(lab.shell())?, scenario.name, &program, quick)?;
-        let ended = (scenario.run)(&run).await;
-        let mut report = ScenarioReport::new(scenario, run.checks(), ended.err(), run.seconds());
-        if !report.holds() {
-            match run.keep_folder(&format!("faults-{}", scenario.name)) {
-                Ok(folder) => report.logs = Some(folder),
-                Err(error) => lab.note(format_args!("the logs of {} can't be kept: {error}", scenario.name)),
-            }
-        }
-        reports.push(report);
-    }
-    Ok(report::findings(&reports))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn options(names: &[&str]) -> FaultsOptions {
-        FaultsOptions { names: names.iter().map(|&name| name.to_owned()).collect(), program: None }
-    }
-
-    #[test]
-    fn scenarios_are_chosen_by_name_or_label_and_unknown_names_are_refused() {
-        let chosen = |names, quick| options(names).scenarios(quick).map(|it| it.name).collect::<Vec<_>>();
-        let of_c1_and_c2 = [
-            "failed-disk",
-            "unseen-restart",
-            "departed-isr",
-            "interrupted-takeover",
-            "unanswered-claim",
-            "blind-rollback",
-            "lagging-rollback",
-            "deleted-marker",
-            "lasting-session",
-            "misleading-session",
-            "kafkas-failover",
-        ];
-        assert_eq!(chosen(&["c2", "failed-disk", "C1"], true), of_c1_and_c2);
-        assert_eq!(chosen(&[], true), QUICK);
-        assert_eq!(chosen(&[], false).len(), SCENARIOS.len());
-        let refusal = options(&["C1", "failed-disc"]).check().unwrap_err().lines().join("\n");
-        assert!(refusal.contains("no scenario failed-disc") && refusal.contains("failed-disk (C1)"), "{refusal}");
-    }
-
-    #[test]
-    fn every_scenario_is_documented() {
-        let page = include_str!("../../../../docs/testbench.md");
-        for Scenario { name, .. } in SCENARIOS {
-            assert!(page.contains(&format!("\n| `{name}` |")), "docs/testbench.md has no row for {name}");
-        }
-    }
-}
+/// The sample for CI has faults that once lost messages.
+pub(super) const FAULTS: Catalog = Catalog {
+    name: "faults",
+    scenarios: SCENARIOS,
+    sample: &["failed-disk", "unseen-restart", "deleted-controller", "down-at-go"],
+};

@@ -93,8 +93,8 @@ pub(super) fn findings(reports: &[ScenarioReport]) -> Findings {
 
 #[cfg(test)]
 mod tests {
-    use super::super::SCENARIOS;
     use super::*;
+    use crate::interop::faults::FAULTS;
 
     #[test]
     fn a_scenario_holds_only_if_it_ran_to_its_end_and_checked_something() {
@@ -109,7 +109,7 @@ mod tests {
         for (checks, is_stopped, expected) in rows {
             let check = |&holds| Check { promise: "it works".to_owned(), holds, seen: String::new() };
             let stopped_by = is_stopped.then(|| Failure::failed("no Java"));
-            let report = ScenarioReport::new(&SCENARIOS[0], checks.iter().map(check).collect(), stopped_by, 1.0);
+            let report = ScenarioReport::new(&FAULTS.scenarios[0], checks.iter().map(check).collect(), stopped_by, 1.0);
             assert_eq!(report.result, expected, "{checks:?}");
             assert_eq!(findings(&[report]).holds(), expected == Holds, "{checks:?}");
         }

@@ -10,8 +10,8 @@ use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, D
 use kafka_protocol::messages::{CreateAclsRequest, DeleteRecordsRequest, ListGroupsRequest};
 use kafka_protocol::protocol::{Request, StrBytes};
 
-use super::broker_configs::change_of_all_brokers;
 use crate::harness::{Cluster, Run, Setup, topic_name, until};
+use crate::interop::faults::change_of_all_brokers;
 use crate::interop::lab::failed;
 use crate::kafka::KafkaConnection;
 use crate::kafka::acl::{ALL, ALLOW, CLUSTER, LITERAL, TOPIC};

@@ -1,0 +1,124 @@
+//! A client of an open ZooKeeper registers a broker, to get the operator's password, shell or terminal.
+
+use std::process::Command;
+
+use controller::failure::Failure;
+use serde_json::json;
+use store_zk::client::{ZkAcl, ZkOp};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::harness::{Cluster, Run, Setup};
+use crate::interop::controllers_login::openssl;
+use crate::interop::lab::port;
+use crate::kafka::Properties;
+
+const ZNODE: &str = "/brokers/ids/77";
+const PASSWORD: &str = "password-of-the-super-user";
+const SASL_HANDSHAKE: [u8; 2] = [0, 17];
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    // With Kafka's default, the verbs need no file for the controllers.
+    let cluster = Cluster::start(run, Setup::brokers(1).broker_setting("log.index.size.max.bytes", "10485760")).await?;
+    cluster.fill_topic("orders", &[&[0]], 10).await?;
+    ask_for_password(&cluster).await?;
+    inject_commands(&cluster).await?;
+    cluster.check_works().await
+}
+
+/// Registers the broker for as long as `work` takes. Each listener has a name, a protocol and a port.
+async fn while_registered(
+    cluster: &Cluster<'_>,
+    listeners: &[(&str, &str, u16)],
+    rack: Option<&str>,
+    work: impl AsyncFnOnce() -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let endpoints: Vec<_> = listeners.iter().map(|(name, _, port)| format!("{name}://127.0.0.1:{port}")).collect();
+    let protocols: serde_json::Map<_, _> =
+        listeners.iter().map(|(name, it, _)| ((*name).to_owned(), json!(it))).collect();
+    let registration = json!({
+        "version": 5, "jmx_port": -1, "features": {}, "timestamp": "1", "rack": rack, "host": null, "port": -1,
+        "endpoints": endpoints, "listener_security_protocol_map": protocols,
+    });
+    cluster.zookeeper.write(vec![ZkOp::create(ZNODE, registration.to_string(), ZkAcl::world_all())]).await?;
+    work().await?;
+    cluster.zookeeper.write(vec![ZkOp::delete(ZNODE, None)]).await
+}
+
+async fn ask_for_password(cluster: &Cluster<'_>) -> Result<(), Failure> {
+    let Cluster { run, operator, zookeeper, .. } = cluster;
+    openssl(&run.folder, "req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=authority -keyout ca.key -out ca.pem")?;
+    let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+    let settings = Properties::new()
+        .with("security.protocol", "SASL_SSL")
+        .with("ssl.truststore.type", "PEM")
+        .with("ssl.truststore.location", run.folder.join("ca.pem").display())
+        .with("sasl.mechanism", "PLAIN")
+        .with("sasl.jaas.config", format!(r#"{module} username="admin" password="{PASSWORD}";"#));
+    let file = run.folder.join("client.properties");
+    settings.write(&file).map_err(Failure::unwritten(&file))?;
+    let flags =
+        [format!("--zookeeper={}", zookeeper.server.address()), format!("--broker-client-config={}", file.display())];
+
+    let port = port()?;
+    let impostor = TcpListener::bind(("127.0.0.1", port)).await.map_err(|error| Failure::failed(error.to_string()))?;
+    while_registered(cluster, &[("PLAINTEXT", "SASL_PLAINTEXT", port)], None, async || {
+        for verb in ["preflight", "plan", "rehearse"] {
+            let (command, mut heard) = ([verb, &flags[0], &flags[1]], Vec::new());
+            let output = tokio::select! {
+                output = operator.run(&command) => output?,
+                error = collect_logins(&impostor, &mut heard) => return Err(Failure::failed(error.to_string())),
+            };
+            let has_leaked = String::from_utf8_lossy(&heard).contains(PASSWORD);
+            let seen = format!("the impostor got {} bytes; {output}", heard.len());
+            run.check(&format!("`{verb}` sends no password without TLS"), !has_leaked, seen);
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Agrees to every SASL handshake, and appends what follows to `heard`. Runs until the listener fails.
+async fn collect_logins(listener: &TcpListener, heard: &mut Vec<u8>) -> std::io::Error {
+    let converse = async |mut stream: TcpStream, heard: &mut Vec<u8>| loop {
+        let mut request = vec![0; stream.read_u32().await?.clamp(8, 1 << 16) as usize];
+        stream.read_exact(&mut request).await?;
+        heard.extend(&request);
+        if request[..2] != SASL_HANDSHAKE {
+            return std::io::Result::Ok(());
+        }
+        stream.write_all(&[&[0, 0, 0, 17], &request[4..8], b"\0\0\0\0\0\x01\0\x05PLAIN"].concat()).await?;
+    };
+    loop {
+        match listener.accept().await {
+            // The client may give up at any point.
+            Ok((stream, _)) => _ = converse(stream, heard).await,
+            Err(error) => return error,
+        }
+    }
+}
+
+async fn inject_commands(cluster: &Cluster<'_>) -> Result<(), Failure> {
+    let Cluster { run, operator, zookeeper, .. } = cluster;
+    // Names of listeners are turned into upper case, so the attack needs no command's name.
+    let (listener, rack) = ("X>INJECTED;#", "\x1b[2K\n       $ forged");
+    let listeners = [("PLAINTEXT", "PLAINTEXT", port()?), (listener, "PLAINTEXT", port()?)];
+    let flags = [&format!("--zookeeper={}", zookeeper.server.address()), "--inter-broker-listener=PLAINTEXT"];
+    while_registered(cluster, &listeners, Some(rack), async || {
+        let plan = operator.require(&["plan", flags[0], flags[1]]).await?.text;
+        let commands: Vec<_> = plan.lines().filter_map(|line| line.trim().strip_prefix("$ zk2kraft")).collect();
+        let script: String = commands.iter().flat_map(|arguments| [":", arguments, "\n"]).collect();
+        let ended = Command::new("sh").args(["-c", &script]).current_dir(&run.folder).status();
+        let has_run = run.folder.join("INJECTED").exists();
+        let is_quoted = script.contains(listener) && ended.is_ok_and(|it| it.success()) && !has_run;
+        let seen =
+            format!("{} commands; the injected one has {}run", commands.len(), if has_run { "" } else { "not " });
+        run.check("a listener's name is one word in the commands of `plan`", is_quoted, seen);
+
+        let forged = plan.lines().filter(|line| line.contains('\x1b') || line.trim().starts_with("$ forged")).count();
+        let is_escaped = forged == 0 && plan.contains("forged");
+        run.check("a rack can't control the terminal or forge a line", is_escaped, format_args!("{forged} such lines"));
+        Ok(())
+    })
+    .await
+}

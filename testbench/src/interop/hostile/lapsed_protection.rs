@@ -1,0 +1,27 @@
+//! The brokers forbid the deletion of topics, and the controllers' file does not.
+
+use controller::failure::Failure;
+use kafka_protocol::ResponseError::TopicDeletionDisabled;
+use kafka_protocol::messages::DeleteTopicsRequest;
+
+use crate::harness::{Cluster, Run, Setup, topic_name};
+use crate::kafka::KafkaConnection;
+
+const SETTING: &str = "delete.topic.enable";
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2).broker_setting(SETTING, "false")).await?;
+    cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
+    cluster.start_controllers().await?;
+    let go = cluster.operator.run(&["go"]).await?;
+    if run.check("`go` refuses, and names the setting", go.was_refused() && go.text.contains(SETTING), &go) {
+        cluster.controllers.settings.set(SETTING, "false");
+        cluster.take_over().await?;
+    }
+    let deletion = DeleteTopicsRequest::default().with_topic_names(vec![topic_name("orders")]).with_timeout_ms(10_000);
+    let address = cluster.controllers.first_address_among_brokers()?;
+    let mut connection = KafkaConnection::open(&address).await.map_err(Failure::failed)?;
+    let code = connection.ask(&deletion, 3).await.map(|it| it.responses[0].error_code);
+    run.check("a deletion is still refused", code == Ok(TopicDeletionDisabled.code()), format_args!("{code:?}"));
+    cluster.check_works().await
+}

@@ -1,0 +1,34 @@
+//! Attacks on real controllers and brokers, by those whom docs/threat-model.md does not trust.
+//!
+//! All traffic stays on the loopback interface, and every flood has a fixed number of connections and ends with its check.
+
+mod floods;
+mod forged_registration;
+mod host_acls;
+mod lapsed_protection;
+mod quorum_certificate;
+mod refused_requests;
+mod secured_cluster;
+
+use super::scenario::{Catalog, Scenario};
+
+pub(super) const ATTACKS: Catalog = Catalog {
+    name: "hostile",
+    scenarios: &[
+        Scenario {
+            name: "refused-requests",
+            labels: &["X1", "X5", "X9", "X10", "X12"],
+            run: |run| Box::pin(refused_requests::run(run)),
+        },
+        Scenario { name: "host-acls", labels: &["X2"], run: |run| Box::pin(host_acls::run(run)) },
+        Scenario {
+            name: "forged-registration",
+            labels: &["X3", "X6"],
+            run: |run| Box::pin(forged_registration::run(run)),
+        },
+        Scenario { name: "floods", labels: &["X4", "X11"], run: |run| Box::pin(floods::run(run)) },
+        Scenario { name: "quorum-certificate", labels: &["X7"], run: |run| Box::pin(quorum_certificate::run(run)) },
+        Scenario { name: "lapsed-protection", labels: &["X8"], run: |run| Box::pin(lapsed_protection::run(run)) },
+    ],
+    sample: &["refused-requests", "forged-registration"],
+};

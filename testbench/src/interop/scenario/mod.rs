@@ -1,0 +1,118 @@
+//! Chooses and runs the scenarios of `interop faults` and `interop hostile`.
+
+mod report;
+
+use std::path::PathBuf;
+
+use controller::failure::Failure;
+use futures::future::LocalBoxFuture;
+
+use self::report::ScenarioReport;
+use super::{Findings, Lab};
+use crate::harness::Run;
+use crate::own;
+
+/// The options of a part that has scenarios.
+#[derive(Debug, Clone, Default)]
+pub struct ScenarioOptions {
+    /// The scenarios to run, by name or label; all if there are none.
+    pub names: Vec<String>,
+    /// The build of zk2kraft to test; by default the one in this program.
+    pub program: Option<PathBuf>,
+}
+
+/// A fault or an attack, and how to provoke it.
+pub(super) struct Scenario {
+    pub(super) name: &'static str,
+    /// The numbers of the findings that it stands for.
+    pub(super) labels: &'static [&'static str],
+    /// Records its checks in the run. An error means that it could not go on, not that a check has failed.
+    pub(super) run: fn(&Run) -> LocalBoxFuture<'_, Result<(), Failure>>,
+}
+
+/// The scenarios of a part.
+pub(super) struct Catalog {
+    pub(super) name: &'static str,
+    pub(super) scenarios: &'static [Scenario],
+    /// Those that `--quick` runs.
+    pub(super) sample: &'static [&'static str],
+}
+
+impl Scenario {
+    fn is_called(&self, name: &str) -> bool {
+        self.name == name || self.labels.iter().any(|label| label.eq_ignore_ascii_case(name))
+    }
+}
+
+impl Catalog {
+    /// Checks the options before anything is started.
+    ///
+    /// # Errors
+    /// No scenario has one of the names, or the program is not a file.
+    pub(super) fn check(&self, options: &ScenarioOptions) -> Result<(), Failure> {
+        let Self { scenarios, .. } = self;
+        if let Some(unknown) = options.names.iter().find(|name| !scenarios.iter().any(|it| it.is_called(name))) {
+            let known: Vec<_> = scenarios.iter().map(|it| format!("{} ({})", it.name, it.labels.join(", "))).collect();
+            let next = format!("choose from {}", known.join(", ").replace(" ()", ""));
+            return Err(Failure::usage(format!("there is no scenario {unknown}")).next(next));
+        }
+        own::tested_program(options.program.as_deref()).map(drop)
+    }
+
+    fn choose(&self, options: &ScenarioOptions, quick: bool) -> Vec<&'static Scenario> {
+        let is_chosen = |scenario: &&Scenario| match options.names.as_slice() {
+            [] => !quick || self.sample.contains(&scenario.name),
+            names => names.iter().any(|name| scenario.is_called(name)),
+        };
+        self.scenarios.iter().filter(is_chosen).collect()
+    }
+
+    pub(super) async fn run(&self, lab: &Lab, options: &ScenarioOptions, quick: bool) -> Result<Findings, Failure> {
+        let program = own::tested_program(options.program.as_deref())?;
+        let mut reports = Vec::new();
+        for scenario in self.choose(options, quick) {
+            lab.note(format_args!("{}:", scenario.name));
+            let run = Run::new(Lab::new(lab.shell())?, scenario.name, &program, quick)?;
+            let ended = (scenario.run)(&run).await;
+            let mut report = ScenarioReport::new(scenario, run.checks(), ended.err(), run.seconds());
+            if !report.holds() {
+                match run.keep_folder(&format!("{}-{}", self.name, scenario.name)) {
+                    Ok(folder) => report.logs = Some(folder),
+                    Err(error) => lab.note(format_args!("the logs of {} can't be kept: {error}", scenario.name)),
+                }
+            }
+            reports.push(report);
+        }
+        Ok(report::findings(&reports))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::interop::faults::FAULTS;
+    use crate::interop::hostile::ATTACKS;
+
+    fn options(names: &[&str]) -> ScenarioOptions {
+        ScenarioOptions { names: names.iter().map(|&name| name.to_owned()).collect(), program: None }
+    }
+
+    #[test]
+    fn scenarios_are_chosen_by_name_or_label_and_unknown_names_are_refused() {
+        let chosen = |names, quick| FAULTS.choose(&options(names), quick).iter().map(|it| it.name).collect::<Vec<_>>();
+        let of_c1_and_c4 = ["failed-disk", "deleted-controller", "two-leaders", "twin-topics"];
+        assert_eq!(chosen(&["c4", "failed-disk", "C1"], true), of_c1_and_c4);
+        assert_eq!(chosen(&[], true), FAULTS.sample);
+        assert_eq!(chosen(&[], false).len(), FAULTS.scenarios.len());
+        let refusal = FAULTS.check(&options(&["C1", "failed-disc"])).unwrap_err().lines().join("\n");
+        assert!(refusal.contains("no scenario failed-disc") && refusal.contains("failed-disk (C1)"), "{refusal}");
+    }
+
+    #[test]
+    fn every_scenario_is_documented() {
+        let page = include_str!("../../../../docs/testbench.md");
+        for Scenario { name, .. } in FAULTS.scenarios.iter().chain(ATTACKS.scenarios) {
+            assert!(page.contains(&format!("\n| `{name}` |")), "docs/testbench.md has no row for {name}");
+        }
+    }
+}
