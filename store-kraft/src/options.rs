@@ -61,7 +61,8 @@ pub struct PeerOptions {
     /// The voters by id, with their addresses, `host:port`: Kafka's `controller.quorum.voters`. They form a new quorum
     /// if this controller is one of them and its log is empty; all of them must have the same list of ids. Once there
     /// is a quorum, the voters are those in its log, and only the addresses here are used, which take precedence over
-    /// those in the log. If empty, this controller waits until it is added to a quorum.
+    /// those in the log. If it is not among them, this controller waits until it is added to a quorum; with TLS the leader
+    /// must be among them, because its certificate is checked against its address.
     pub voters: BTreeMap<NodeId, String>,
     /// Heartbeat and election timeouts.
     pub timeouts: QuorumTimeouts,

@@ -110,6 +110,26 @@ async fn a_clients_certificate_from_the_same_authority_is_not_a_voters() {
     member.shutdown().await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_voter_that_is_added_later_is_known_by_its_certificate_too() {
+    let mut quorum = Quorum::of(&[3000, 3001, 3002], &[3000, 3001]).await;
+    quorum.tune = |options| options.peers.as_mut().unwrap().security = PeerSecurity::Tls(files("ours"));
+    for id in ids(&[3000, 3001, 3002]) {
+        quorum.start(id).await;
+    }
+    let (leader, epoch) = quorum.leader().await;
+    let third = NodeId(3002);
+    leader.add_voter(third, &quorum.port_of(third).to_string()).await.unwrap();
+    quorum.reaches(make_topics(&leader, epoch, 0..5).await).await;
+
+    // The others have its address only from the log, and now need its vote.
+    let former = leader.quorum().leader.unwrap();
+    drop(leader);
+    quorum.stop(former).await;
+    let (leader, epoch) = quorum.leader().await;
+    quorum.reaches(make_topics(&leader, epoch, 5..10).await).await;
+}
+
 fn leader_end(log: &KraftLog) -> u64 {
     u64::try_from(metadata_core::log::MetadataLog::extent(log).end_offset.0).unwrap()
 }

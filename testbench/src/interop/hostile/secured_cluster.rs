@@ -81,7 +81,7 @@ impl<'a> SecuredCluster<'a> {
     pub(super) async fn check_brokers_are_served(&self, when: &str) {
         let mut failures = Vec::new();
         let addresses = [&self.internal; 9].into_iter().chain([&self.own]);
-        for (address, partitions) in addresses.zip([10, 4_000].into_iter().cycle()) {
+        for (address, partitions) in addresses.zip([10, 8_000].into_iter().cycle()) {
             if let Err(reason) = ask_as_broker(address, partitions).await {
                 failures.push(format!("AlterPartition for {partitions} partitions: {reason}"));
                 break;
