@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
-use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset};
+use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::LeaderAndEpoch;
 use tokio::net::TcpListener;
@@ -338,9 +338,14 @@ fn images(
 ) -> Result<Images> {
     let before = sidecar.staged.as_ref().map(|staged| Offset(staged.before.position.end_offset));
     let latest = before.unwrap_or(log.end());
-    let base = match cached(log, cache, latest, recovery) {
-        Some(image) => image,
-        None => from_snapshot(layout, log, latest)?,
+    let base = match (cached(log, cache, latest, recovery), newest_snapshot(layout, log, latest)?) {
+        (Some(image), Some((_, snapshot))) => {
+            // Brokers and other controllers get this file, and would fail on it while this controller seems healthy.
+            snapshot.verify()?;
+            image
+        }
+        (None, Some((position, snapshot))) => snapshot.load(position)?,
+        (image, None) => image.unwrap_or_else(MetadataImage::empty),
     };
     recovery.replayed_from = base.position().end_offset;
     let mut at_begin = base.clone();
@@ -371,16 +376,16 @@ fn cached(
     }
 }
 
-fn from_snapshot(layout: &Layout, log: &LogWriter, latest: Offset) -> Result<MetadataImage> {
+/// The newest snapshot that does not end after `latest` (exclusive end); `None` if the log is complete without one.
+fn newest_snapshot(layout: &Layout, log: &LogWriter, latest: Offset) -> Result<Option<(Position, SnapshotReader)>> {
     let dir = layout.partition();
     let usable = |end: Offset| end >= log.start() && end <= latest;
     let newest = list_snapshots(&dir)?.into_iter().rev().find(|id| usable(id.end_offset));
     if let Some(id) = newest {
-        let reader = SnapshotReader::open(&dir.join(id.file_name()))?;
-        return Ok(reader.load(id.position())?);
+        return Ok(Some((id.position(), SnapshotReader::open(&dir.join(id.file_name()))?)));
     }
     if log.start() == Offset::ZERO {
-        return Ok(MetadataImage::empty());
+        return Ok(None);
     }
     let reason = format!("the log starts here, and there is no snapshot to begin with up to offset {latest}");
     Err(LogError::from(Damage { file: dir, position: 0, offset: Some(log.start()), reason }).into())

@@ -191,6 +191,16 @@ impl SnapshotReader {
 
     /// The records of the next batch of metadata, or `None` after the footer.
     pub(crate) fn next(&mut self) -> Result<Option<Vec<VersionedRecord>>, LogError> {
+        self.read_next(decode_records)
+    }
+
+    /// Checks the checksums and the footer, without decoding the metadata.
+    pub(crate) fn verify(mut self) -> Result<(), LogError> {
+        while self.read_next(|_| Ok(()))?.is_some() {}
+        Ok(())
+    }
+
+    fn read_next<T>(&mut self, read: impl Fn(&Batch<'_>) -> Result<T, String>) -> Result<Option<T>, LogError> {
         loop {
             let position = self.file.position();
             let path = self.file.path().to_owned();
@@ -210,7 +220,7 @@ impl SnapshotReader {
                 self.complete = batch.records().flatten().any(|record| is_footer(&record));
                 continue;
             }
-            return decode_records(&batch).map(Some).map_err(|reason| damage(reason).into());
+            return read(&batch).map(Some).map_err(|reason| damage(reason).into());
         }
     }
 

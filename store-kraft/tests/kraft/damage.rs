@@ -264,6 +264,37 @@ async fn a_cache_that_is_gone_or_garbled_changes_nothing() {
     }
 }
 
+/// The image in the cache would be enough to start. But brokers and other controllers get the snapshot, and would fail on it.
+#[tokio::test]
+async fn a_damaged_snapshot_is_refused_by_name_with_and_without_a_cache() {
+    let whole = stopped().await;
+    let log = open(whole.path()).await;
+    log.snapshot().await.unwrap();
+    log.shutdown().await.unwrap();
+    type Harm = fn(&mut Vec<u8>);
+    let harms: [(&str, Harm); 4] = [
+        ("a flipped bit", |bytes| bytes[200] ^= 1),
+        ("cut within a batch", |bytes| bytes.truncate(200)),
+        ("cut before the footer", |bytes| bytes.truncate(bytes.len() - 75)),
+        ("empty", Vec::clear),
+    ];
+    for (name, harm) in harms {
+        for has_cache in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            copy(whole.path(), dir.path());
+            if !has_cache {
+                fs::remove_dir_all(dir.path().join("cache")).unwrap();
+            }
+            let snapshot = files(&dir.path().join("__cluster_metadata-0"), "checkpoint").pop().unwrap();
+            let mut bytes = fs::read(&snapshot).unwrap();
+            harm(&mut bytes);
+            fs::write(&snapshot, bytes).unwrap();
+            let error = refused(dir.path()).await.to_string();
+            assert!(error.contains(snapshot.file_name().unwrap().to_str().unwrap()), "{name}: {error}");
+        }
+    }
+}
+
 /// Changes a byte of the value that a record of the log begins with, and repairs the checksum of its batch.
 fn rewrite(path: &Path, value: &[u8], at: usize, byte: u8) {
     let mut bytes = fs::read(path).unwrap();
