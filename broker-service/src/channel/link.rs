@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::trouble::Trouble;
 use crate::convert::text;
-use crate::wire::{Guarded, Stream, framed};
+use crate::wire::{Stream, decode_response, framed};
 
 /// A broker responds within this time, or the request is retried (Kafka: `controller.socket.timeout.ms`).
 const ANSWERED_WITHIN: Duration = Duration::from_secs(30);
@@ -86,7 +86,7 @@ impl Link {
             for _ in 0..count {
                 let correlation_id =
                     first.wrapping_add(i32::try_from(answers.len()).unwrap_or(i32::MAX)).wrapping_add(1);
-                answers.push(answered(self.read(bytes_max).await?, version, correlation_id)?);
+                answers.push(answered::<R>(self.read(bytes_max).await?, version, correlation_id)?);
             }
             Ok(answers)
         };
@@ -131,7 +131,7 @@ impl Link {
                 }
             };
             self.unless_refused(written).await?;
-            Ok(answered(self.read(bytes_max).await?, version, self.correlation_id)?)
+            Ok(answered::<R>(self.read(bytes_max).await?, version, self.correlation_id)?)
         };
         in_time::<R, _>(patience, asked).await
     }
@@ -187,18 +187,19 @@ fn frame<R: Request>(request: &R, version: i16, correlation_id: i32, own: NodeId
     })
 }
 
-fn answered<R: Decodable + HeaderVersion>(mut bytes: Bytes, version: i16, correlation_id: i32) -> Result<R, String> {
+fn answered<R: Request>(mut bytes: Bytes, version: i16, correlation_id: i32) -> Result<R::Response, String> {
     let unread = |reason: String| format!("its response can't be read: {reason}");
-    let header = ResponseHeader::decode(&mut bytes, R::header_version(version));
+    let header = ResponseHeader::decode(&mut bytes, R::Response::header_version(version));
     let header = header.map_err(|error| unread(error.to_string()))?;
     if header.correlation_id != correlation_id {
         return Err(unread(format!("it has correlation id {} instead of {correlation_id}", header.correlation_id)));
     }
-    R::decode(&mut Guarded::answer(bytes), version).map_err(|error| unread(error.to_string()))
+    decode_response::<R>(bytes, version).map_err(unread)
 }
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::messages::MetadataRequest;
     use kafka_protocol::messages::MetadataResponse;
     use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 
@@ -222,7 +223,7 @@ mod tests {
         let partition = |index| MetadataResponsePartition::default().with_partition_index(index);
         let topic = MetadataResponseTopic::default().with_partitions((0..70_000).map(partition).collect());
         let response = MetadataResponse::default().with_topics(vec![topic.with_name(Some(topic_name("orders")))]);
-        assert_eq!(answered::<MetadataResponse>(answer_of(&response), VERSION, 7), Ok(response));
+        assert_eq!(answered::<MetadataRequest>(answer_of(&response), VERSION, 7), Ok(response));
     }
 
     #[test]
@@ -230,7 +231,7 @@ mod tests {
         let whole = answer_of(&MetadataResponse::default());
         // Correlation id, tags of the header, throttle time, and then the number of brokers.
         let claim = [&whole[..9], &[0xff, 0xff, 0xff, 0xff, 0x0f]].concat();
-        let refused = answered::<MetadataResponse>(claim.into(), VERSION, 7).unwrap_err();
+        let refused = answered::<MetadataRequest>(claim.into(), VERSION, 7).unwrap_err();
         assert!(refused.starts_with("its response can't be read"), "{refused}");
     }
 }

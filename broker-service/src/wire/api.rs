@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::*;
-use kafka_protocol::protocol::{Decodable, Encodable as _, HeaderVersion, Request as _};
+use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _, Request as _};
 
 use super::frame::framed;
-use super::guard::{Clamped, FIELDS_MAX, Guarded};
+use super::guard::{Guarded, decode_request, decode_response};
 
 /// A request that is served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,7 +95,7 @@ macro_rules! apis {
 
             fn body(api: &Api, version: i16, bytes: Bytes) -> Result<Self, String> {
                 match api.key {
-                    $($request::KEY => body::<$request>(bytes, version).map(Self::$name),)+
+                    $($request::KEY => decode_request::<$request>(bytes, version).map(Self::$name),)+
                     _ => Err("it is not served".to_owned()),
                 }
             }
@@ -205,8 +205,8 @@ pub fn advertised() -> impl Iterator<Item = ApiVersion> {
 /// Reads an ApiVersions response of this version, without its length; `None` if it is an error, or can't be read.
 pub(super) fn read_api_versions(answer: &Bytes, version: i16) -> Option<ApiVersionsResponse> {
     // The header always has version 0, with only a correlation id (KIP-511).
-    let mut body = answer.slice(answer.len().min(4)..);
-    ApiVersionsResponse::decode(&mut body, version).ok().filter(|answer| answer.error_code == 0)
+    let body = answer.slice(answer.len().min(4)..);
+    decode_response::<ApiVersionsRequest>(body, version).ok().filter(|answer| answer.error_code == 0)
 }
 
 impl Request {
@@ -234,25 +234,6 @@ impl Request {
         let client_id = header.client_id.map(|id| id.to_string()).unwrap_or_default();
         Ok((Heading { version, correlation_id, client_id }, request))
     }
-}
-
-/// From this version of the header on, a request is flexible.
-const FLEXIBLE_HEADER: i16 = 2;
-
-/// Bytes after the end of the request are ignored, as by Kafka. librdkafka sends one, for example in
-/// AlterUserScramCredentials.
-fn body<R: Decodable + HeaderVersion>(mut bytes: Bytes, version: i16) -> Result<R, String> {
-    let unread = |error, has_too_many_fields| match has_too_many_fields {
-        true => format!("it has more than {FIELDS_MAX} fields"),
-        false => format!("{error:#}").trim().to_owned(),
-    };
-    if R::header_version(version) >= FLEXIBLE_HEADER {
-        let mut guarded = Guarded::new(bytes);
-        return R::decode(&mut guarded, version).map_err(|error| unread(error, guarded.has_too_many_fields()));
-    }
-    let mut clamped = Clamped::new(bytes.clone());
-    R::decode(&mut clamped, version).map_err(|error| unread(error, clamped.has_too_many_fields()))?;
-    R::decode(&mut bytes, version).map_err(|error| unread(error, false))
 }
 
 #[cfg(test)]

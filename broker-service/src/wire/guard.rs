@@ -1,4 +1,4 @@
-//! Protects against requests that claim to contain more than they do.
+//! Protects against requests and responses that claim to contain more than they do.
 //!
 //! kafka-protocol allocates an array's claimed number of elements before it reads the first one, so a request of a
 //! dozen bytes could exhaust all memory. In flexible versions (KIP-482) every length is a varint, and no valid length
@@ -12,6 +12,10 @@ use std::ops::Range;
 
 use bytes::{Buf, Bytes, TryGetError};
 use kafka_protocol::protocol::buf::ByteBuf;
+use kafka_protocol::protocol::{Decodable, HeaderVersion, Request};
+
+/// From this version of a request's header on, the request and its response are flexible.
+const FLEXIBLE_HEADER: i16 = 2;
 
 /// Tags may be numbers larger than the rest of the request. Kafka's tags are small.
 const TAG_MAX: u64 = 1024;
@@ -19,6 +23,32 @@ const TAG_MAX: u64 = 1024;
 /// The most fields with a counted length or value in a request, inclusive. Changes to the ISRs of 38,000 partitions,
 /// which is what fits into a request, have 200,000.
 pub(super) const FIELDS_MAX: u32 = 1 << 18;
+
+/// Decodes the body of a request, with at most [`FIELDS_MAX`] fields. Bytes after its end are ignored, as by Kafka. librdkafka
+/// sends one, for example in AlterUserScramCredentials.
+pub(super) fn decode_request<R: Decodable + HeaderVersion>(body: Bytes, version: i16) -> Result<R, String> {
+    decode(body, version, R::header_version(version) >= FLEXIBLE_HEADER, FIELDS_MAX)
+}
+
+/// Decodes the body of the response to `R`. It may have as many fields as fit into its length, which is limited already: a
+/// response that describes all partitions of a large cluster has millions.
+pub(crate) fn decode_response<R: Request>(body: Bytes, version: i16) -> Result<R::Response, String> {
+    decode(body, version, R::header_version(version) >= FLEXIBLE_HEADER, u32::MAX)
+}
+
+fn decode<M: Decodable>(mut bytes: Bytes, version: i16, is_flexible: bool, fields_max: u32) -> Result<M, String> {
+    let unread = |error, has_too_many_fields| match has_too_many_fields {
+        true => format!("it has more than {fields_max} fields"),
+        false => format!("{error:#}").trim().to_owned(),
+    };
+    if is_flexible {
+        let mut guarded = Guarded { fields: Fields::up_to(fields_max), ..Guarded::new(bytes) };
+        return M::decode(&mut guarded, version).map_err(|error| unread(error, guarded.fields.are_too_many()));
+    }
+    let mut clamped = Clamped::new(bytes.clone(), fields_max);
+    M::decode(&mut clamped, version).map_err(|error| unread(error, clamped.fields.are_too_many()))?;
+    M::decode(&mut bytes, version).map_err(|error| unread(error, false))
+}
 
 /// Counts the fields that were read, up to a limit (inclusive).
 struct Fields {
@@ -43,7 +73,7 @@ impl Fields {
 }
 
 /// The bytes of a flexible message, with checked lengths.
-pub(crate) struct Guarded {
+pub(super) struct Guarded {
     bytes: Bytes,
     fields: Fields,
     varint: u64,
@@ -52,19 +82,8 @@ pub(crate) struct Guarded {
 
 impl Guarded {
     /// A request, with at most [`FIELDS_MAX`] fields.
-    pub(crate) fn new(bytes: Bytes) -> Self {
+    pub(super) fn new(bytes: Bytes) -> Self {
         Self { bytes, fields: Fields::up_to(FIELDS_MAX), varint: 0, shift: 0 }
-    }
-
-    /// The response to a request of ours. It may have as many fields as fit into its length, which is limited already:
-    /// a response that describes all partitions of a large cluster has millions.
-    pub(crate) fn answer(bytes: Bytes) -> Self {
-        Self { fields: Fields::up_to(u32::MAX), ..Self::new(bytes) }
-    }
-
-    /// Whether decoding ended because there were more than [`FIELDS_MAX`] fields.
-    pub(super) fn has_too_many_fields(&self) -> bool {
-        self.fields.are_too_many()
     }
 
     /// The bytes that were not read yet.
@@ -117,23 +136,18 @@ impl ByteBuf for Guarded {
     }
 }
 
-/// The bytes of a request that is not flexible, for a trial run: every number is limited to one more than the remaining
+/// The bytes of a message that is not flexible, for a trial run: every number is limited to one more than the remaining
 /// bytes. If an array claims more elements than there can be, the limited number is still too high, so decoding fails
 /// without allocating much memory. Other numbers do not affect how a request is decoded. A request that passes can then
 /// be decoded normally.
-pub(super) struct Clamped {
+struct Clamped {
     bytes: Bytes,
     fields: Fields,
 }
 
 impl Clamped {
-    pub(super) fn new(bytes: Bytes) -> Self {
-        Self { bytes, fields: Fields::up_to(FIELDS_MAX) }
-    }
-
-    /// As [`Guarded::has_too_many_fields`].
-    pub(super) fn has_too_many_fields(&self) -> bool {
-        self.fields.are_too_many()
+    fn new(bytes: Bytes, fields_max: u32) -> Self {
+        Self { bytes, fields: Fields::up_to(fields_max) }
     }
 }
 
@@ -222,13 +236,14 @@ mod tests {
         let mut bytes = Vec::new();
         request.encode(&mut bytes, 4).unwrap();
         let bytes = Bytes::from(bytes);
-        CreateTopicsRequest::decode(&mut Clamped::new(bytes.clone()), 4).unwrap();
+        CreateTopicsRequest::decode(&mut Clamped::new(bytes.clone(), FIELDS_MAX), 4).unwrap();
         for claim in [1, 5, 6, 7, 1_000, i32::MAX] {
             // This many topics, but only a timeout and a flag follow.
             let lie = [&i32::to_be_bytes(claim), &bytes[4..]].concat();
-            CreateTopicsRequest::decode(&mut Clamped::new(lie.into()), 4).unwrap_err();
+            CreateTopicsRequest::decode(&mut Clamped::new(lie.into(), FIELDS_MAX), 4).unwrap_err();
         }
         // Nothing follows the length.
-        CreateTopicsRequest::decode(&mut Clamped::new(Bytes::from_static(&[0x7f, 0xff, 0xff, 0xff])), 4).unwrap_err();
+        CreateTopicsRequest::decode(&mut Clamped::new(Bytes::from_static(&[0x7f, 0xff, 0xff, 0xff]), FIELDS_MAX), 4)
+            .unwrap_err();
     }
 }

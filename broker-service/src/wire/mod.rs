@@ -24,7 +24,7 @@ pub use connection::{Caller, Service, Stream};
 pub(crate) use envelope::Forwarded;
 pub use frame::REQUEST_BYTES_MAX;
 pub(crate) use frame::framed;
-pub(crate) use guard::Guarded;
+pub(crate) use guard::decode_response;
 pub use listener::{ClientLogin, ListenerLimits, ListenerPort, listen, listen_among_brokers};
 pub use login::{PLAIN, PlainUsers};
 pub use relay::{Neighbour, Neighbours};

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest};
-use kafka_protocol::protocol::{Decodable as _, Request as _};
+use kafka_protocol::protocol::Request as _;
 use tokio::time::Instant;
 
 use super::Neighbours;
 use crate::Principal;
 use crate::channel::{OAUTHBEARER, owner_of_token};
-use crate::wire::{Caller, PLAIN, Request};
+use crate::wire::{Caller, PLAIN, Request, decode_response};
 
 /// What a client authenticates as.
 #[derive(Debug, PartialEq, Eq)]
@@ -151,8 +151,8 @@ impl Login {
 
 fn without_error(answer: &Bytes, version: i16) -> Option<SaslAuthenticateResponse> {
     // It begins with a correlation id, followed by tags if the version is flexible.
-    let mut body = answer.slice(answer.len().min(if version >= 2 { 5 } else { 4 })..);
-    SaslAuthenticateResponse::decode(&mut body, version).ok().filter(|answer| answer.error_code == 0)
+    let body = answer.slice(answer.len().min(if version >= 2 { 5 } else { 4 })..);
+    decode_response::<SaslAuthenticateRequest>(body, version).ok().filter(|answer| answer.error_code == 0)
 }
 
 /// The identity in the first message of an authentication, and the number of responses until it is complete.
