@@ -13,6 +13,7 @@
 //! Settings for a single subject are read by the crate that needs them: `store_zk::client::config` reads those for
 //! ZooKeeper, `broker_service::settings` those for serving brokers and clients.
 
+pub mod address_limits;
 mod broker_config;
 pub mod cluster_settings;
 pub mod definitions;

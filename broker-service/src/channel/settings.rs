@@ -21,6 +21,8 @@
 //! | an authorizer with its own rules | a controller lets clients do what a broker would deny |
 //! | `zookeeper.set.acl`, but the controllers lack it | every client of ZooKeeper can change what the controllers
 //! create there |
+//! | a limit of 0 connections for some hosts, and the controllers admit them | such a host reaches the cluster through a
+//! controller |
 //! | `confluent.tier.enable` | messages of its topics are in an object store, where Apache Kafka can't read them |
 //!
 //! The settings that the controllers must simply share with the brokers are in [`kafka_config::cluster_settings`].
@@ -31,6 +33,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kafka_config::SecurityProtocol;
+use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES};
 use kafka_config::cluster_settings::{ClusterSettings, MismatchKind, compare, how_to_verify};
 
 use super::sasl::{OAUTHBEARER, SaslMechanism};
@@ -60,7 +63,7 @@ const MIGRATION_MODE: &str =
     "leave out --one-restart, and restart each broker into migration mode first: see docs/migration-mode.md";
 
 /// The settings that decide whether a broker can be taken over, and later restarted.
-const LOOKED_AT: [&str; 16] = [
+const LOOKED_AT: [&str; 18] = [
     PROTOCOL_VERSION,
     CONTROL_PLANE,
     BETWEEN_BROKERS,
@@ -77,6 +80,8 @@ const LOOKED_AT: [&str; 16] = [
     SET_ACL,
     TIERED,
     MIN_IN_SYNC,
+    PER_IP,
+    PER_IP_OVERRIDES,
 ];
 
 /// The authorizers whose entries a controller can apply: Kafka's own.
@@ -99,6 +104,7 @@ impl BrokerSettings {
                 .map(|setting| format!(".{setting}"));
         let matters = |key: &str| {
             LOOKED_AT.contains(&key)
+                || key.starts_with(BROKERS_PREFIX)
                 || (key.starts_with("listener.name.") && of_listener.iter().any(|setting| key.ends_with(setting)))
         };
         let given: Vec<_> = all.into_iter().map(|(key, value)| (key, value.trim())).collect();
@@ -206,6 +212,8 @@ pub enum Unfit {
     AuthorizerUnknown,
     /// Only brokers can change its znodes, but any client could change those of the controllers.
     ZnodesOpen,
+    /// It refuses connections from hosts that the controllers would serve.
+    HostsAdmitted,
     /// It moves messages to where Apache Kafka can't read them.
     TieredStorage,
 }
@@ -238,7 +246,7 @@ impl fmt::Display for Objection {
 type Rule = fn(&BrokerSettings, &ControllerSettings) -> Option<(String, String)>;
 
 /// A rule for each row.
-const TABLE: [(Unfit, Rule); 11] = [
+const TABLE: [(Unfit, Rule); 12] = [
     (Unfit::ProtocolTooOld, protocol_too_old),
     (Unfit::ControlPlaneListener, control_plane_listener),
     (Unfit::OtherListener, other_listener),
@@ -249,6 +257,7 @@ const TABLE: [(Unfit, Rule); 11] = [
     (Unfit::OtherKerberos, kerberos::differs),
     (Unfit::AuthorizerUnknown, authorizer_unknown),
     (Unfit::ZnodesOpen, znodes_open),
+    (Unfit::HostsAdmitted, hosts_admitted),
     (Unfit::TieredStorage, tiered_storage),
 ];
 
@@ -429,6 +438,15 @@ fn znodes_open(broker: &BrokerSettings, controllers: &ControllerSettings) -> Opt
     })
 }
 
+fn hosts_admitted(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
+    let theirs = AddressLimits::read("", |key| broker.get(key));
+    AddressLimits::read(BROKERS_PREFIX, |key| controllers.file.get(key)).admits_more_than(&theirs).then(|| {
+        let cause =
+            format!("a limit of 0 in {PER_IP} or its overrides keeps hosts out, but the controllers would serve them");
+        (cause, format!("set {} in the controllers' configuration file", theirs.lines_for_controllers().join(" and ")))
+    })
+}
+
 fn tiered_storage(broker: &BrokerSettings, _: &ControllerSettings) -> Option<(String, String)> {
     broker.get(TIERED).filter(|value| value.eq_ignore_ascii_case("true"))?;
     let cause = format!(
@@ -502,6 +520,8 @@ mod tests {
         let sasl_ssl = controllers(&[("IN", SecurityProtocol { tls: true, sasl: true })]);
         let file = BrokerSettings::of([("listener.name.in.ssl.client.auth", "REQUIRED")]);
         let both = ControllerSettings { file, ..sasl_ssl.clone() };
+        let file = BrokerSettings::of([("zk2kraft.brokers.max.connections.per.ip.overrides", "a:0")]);
+        let banning = ControllerSettings { file, ..plain.clone() };
         let [own, acl] = KNOWN_AUTHORIZERS;
         let rows: &[(&str, Settings<'_>, &ControllerSettings, Expected)] = &[
             ("PLAINTEXT", &[], &plain, &[]),
@@ -602,6 +622,9 @@ mod tests {
             ("PLAINTEXT", &[(SET_ACL, "TRUE")], &plain, &[(Unfit::ZnodesOpen, "set zookeeper.set.acl=true")]),
             ("PLAINTEXT", &[(SET_ACL, "true")], &guarded, &[]),
             ("PLAINTEXT", &[(SET_ACL, "false")], &plain, &[]),
+            ("PLAINTEXT", &[(PER_IP, "50"), (PER_IP_OVERRIDES, "a:9")], &plain, &[]),
+            ("PLAINTEXT", &[(PER_IP_OVERRIDES, "a:0")], &plain, &[(Unfit::HostsAdmitted, "ip.overrides=a:0")]),
+            ("PLAINTEXT", &[(PER_IP_OVERRIDES, "a:0")], &banning, &[]),
             ("PLAINTEXT", &[(TIERED, "True")], &plain, &[(Unfit::TieredStorage, "object store")]),
             ("PLAINTEXT", &[(TIERED, "false")], &plain, &[]),
         ];
@@ -630,6 +653,7 @@ mod tests {
             (MECHANISMS, "OWN,GSSAPI"),
             (AUTHORIZER, "a.Own"),
             (SET_ACL, "true"),
+            (PER_IP, "0"),
             (TIERED, "true"),
         ];
         let ours =

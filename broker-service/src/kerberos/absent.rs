@@ -29,6 +29,10 @@ impl Acceptor {
         match *self {}
     }
 
+    pub(crate) fn ticket_end(&self) -> Option<SystemTime> {
+        match *self {}
+    }
+
     pub(crate) fn finish(&self, _: &[u8]) -> Result<Principal, String> {
         match *self {}
     }

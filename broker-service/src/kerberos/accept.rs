@@ -1,7 +1,7 @@
 //! Whether a client's ticket is accepted (RFC 4120, 3.2.3), and whose it is.
 
 use std::sync::{Mutex, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rasn_kerberos::{Authenticator, EncApRepPart, EncTicketPart, PrincipalName, Realm, Ticket};
 use rskrb5::ap_req::{ap_options_to_bits, decode_ap_req, decrypt_ap_req_authenticator};
@@ -44,9 +44,15 @@ pub(crate) struct Acceptor {
 pub(crate) struct Accepted {
     user: Principal,
     context: Context,
+    ticket_end: Option<SystemTime>,
 }
 
 impl Accepted {
+    /// When the ticket is no longer accepted; `None` if that is too far away to be represented.
+    pub(crate) fn ticket_end(&self) -> Option<SystemTime> {
+        self.ticket_end
+    }
+
     /// Checks the client's last message.
     pub(crate) fn finish(self, message: &[u8]) -> Result<Principal, String> {
         self.context.check(message).map(|()| self.user)
@@ -89,7 +95,7 @@ impl Acceptor {
         let session_key = aes(&ticket.key)?;
         let authenticator = decrypt_ap_req_authenticator(&request, &session_key, AP_REQ_AUTHENTICATOR_USAGE)
             .map_err(|_| "the client does not have the ticket's session key")?;
-        let seconds = |time: std::time::Duration| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
+        let seconds = |time: Duration| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
         let now = now.duration_since(UNIX_EPOCH).map_or(0, seconds);
         let skew = seconds(self.keys.config.libdefaults.clockskew);
         judge(&ticket, &authenticator, now, skew)?;
@@ -112,7 +118,8 @@ impl Acceptor {
         let key = subkey.as_ref().map_or(Ok(session_key), aes)?;
         let context = Context { key, flags: GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, sequence_number };
         messages.push(context.no_layer()?);
-        Ok((messages, Accepted { user, context }))
+        let end = ticket.end_time.0.timestamp().saturating_add(skew).try_into().unwrap_or_default();
+        Ok((messages, Accepted { user, context, ticket_end: UNIX_EPOCH.checked_add(Duration::from_secs(end)) }))
     }
 
     /// Decrypts a ticket. Only keys of this principal are tried, whatever else is in the keytab, but all their versions,

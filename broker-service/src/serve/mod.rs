@@ -3,6 +3,7 @@
 mod acquaint;
 mod admin;
 mod admission;
+mod banned_hosts;
 mod failed;
 mod features;
 mod lifecycle;
@@ -12,7 +13,7 @@ mod partitions;
 mod permission;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -35,6 +36,7 @@ pub(crate) use self::failed::failed;
 use self::acquaint::{Acquaintances, Acquainting, Question, delete_topics_of_prompts};
 use self::admin::Admin;
 use self::admission::Admission;
+use self::banned_hosts::BannedHosts;
 use self::features::api_versions;
 use self::lifecycle::Lifecycle;
 use self::neighbours::RegisteredBrokers;
@@ -152,6 +154,7 @@ pub struct BrokerService {
     admin: Admin,
     writer: MetadataWriter,
     acquaintances: Acquaintances,
+    banned_hosts: BannedHosts,
     migration: MigrationHandle,
 }
 
@@ -188,6 +191,7 @@ impl BrokerService {
             migration,
             writer,
             acquaintances: Acquaintances::default(),
+            banned_hosts: BannedHosts::new(options.admin.brokers_address_limits.clone()),
             admission,
             log,
             options,
@@ -466,6 +470,10 @@ impl Service for BrokerService {
 
     fn has_cluster_action(&self, caller: &Caller) -> bool {
         self.admin.allows(caller, &Action::on_cluster(Operation::ClusterAction))
+    }
+
+    async fn bans(&self, address: IpAddr) -> bool {
+        self.banned_hosts.contains(&self.log.image(), address).await
     }
 }
 

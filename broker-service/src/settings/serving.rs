@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
+use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES};
 use kafka_config::definitions::{ConfigDefs, RemoteStorage, inherited_by_topics};
 use kafka_config::{ConfigError, Properties};
 
@@ -25,7 +26,7 @@ const IGNORED_KEYS: [(&str, &str); 8] = [
     ("alter.config.policy.class.name", JAVA),
     ("client.quota.callback.class", JAVA),
     ("connections.max.idle.ms", "idle connections are closed after ten minutes"),
-    ("connections.max.reauth.ms", "clients stay authenticated until the connection ends"),
+    ("connections.max.reauth.ms", "a login with a password lasts until the connection ends"),
     ("create.topic.policy.class.name", JAVA),
     ("max.connection.creation.rate", "the rate of new connections is not limited"),
     ("max.connections.per.ip.overrides", "max.connections.per.ip applies to all addresses"),
@@ -96,6 +97,14 @@ impl ServingSettings {
         admin.authorizer = authorizer(properties)?;
         settings.says_who_judges = properties.get(AUTHORIZER_CLASS).is_some();
         admin.tokens = tokens(properties)?;
+        admin.brokers_address_limits = AddressLimits::read(BROKERS_PREFIX, |key| properties.get(key));
+        if !admin.brokers_address_limits.are_valid() {
+            let keys = format!("{BROKERS_PREFIX}{PER_IP} or {BROKERS_PREFIX}{PER_IP_OVERRIDES}");
+            return Err(wrong(
+                &keys,
+                "the first must be a number, and the second a list such as 10.0.0.7:0,10.0.0.8:0",
+            ));
+        }
         let ignored = ignored(|key| properties.get(key)).into_iter();
         settings.notes =
             ignored.map(|(key, why)| format!("{key} has no effect while these controllers lead: {why}")).collect();

@@ -10,7 +10,7 @@ use metadata_core::foreign_text::SECURITY_LOG;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 
-use super::connection::{Caller, Exchange, Service, Stream, converse};
+use super::connection::{Access, Caller, Exchange, Service, Stream, converse};
 use super::lanes::Lanes;
 use super::login::OwnLogin;
 use super::relay::{Neighbours, answer_alone, relay};
@@ -170,7 +170,8 @@ async fn accept(mut listener: Box<dyn Listener>, service: Arc<dyn Service>, limi
                 let (service, manner, lanes) = (Arc::clone(&service), manner.clone(), Arc::clone(&lanes));
                 connections.spawn(async move {
                     let (idle_max, service) = (limits.idle_max, &*service);
-                    let exchange = Exchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service };
+                    let access = Access::default();
+                    let exchange = Exchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service, access };
                     tokio::select! {
                         ended = serve(exchange, &manner) => if let Err(reason) = ended {
                             tracing::info!(%address, reason, "closed a connection");

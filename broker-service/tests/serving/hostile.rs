@@ -1,6 +1,8 @@
 //! A client that breaks a rule gets Kafka's error code or is disconnected, without affecting the others.
 
-use broker_service::wire::{APIS, ListenerLimits};
+use broker_service::serve::AdminOptions;
+use broker_service::wire::{APIS, Api, ListenerLimits};
+use kafka_config::address_limits::{AddressLimits, PER_IP_OVERRIDES};
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, ApiKey, ApiVersionsRequest, BrokerId, BrokerRegistrationRequest, FetchRequest,
     ProduceRequest,
@@ -112,6 +114,21 @@ async fn a_flood_of_strangers_is_bounded_and_keeps_no_broker_out() {
     assert_eq!(broker.ask(&allocate, 0).await.error_code, 0);
 }
 
+/// Kafka's samples of a request in the versions that are served, with a header of 11 bytes at most, the lowest version first.
+pub(crate) fn golden_frames(api: &Api) -> Vec<Vec<u8>> {
+    let name = format!("{}RequestData\t", api.name);
+    let lines = include_str!("../../testdata/golden-rpcs.tsv").lines();
+    let samples = lines.filter_map(|line| line.strip_prefix(&name)?.split_once('\t'));
+    let samples = samples.map(|(version, hex)| (version.parse::<i16>().unwrap(), hex));
+    let frame = |(version, hex): (i16, &str)| {
+        let mut frame = [api.key.to_be_bytes(), version.to_be_bytes(), [0, 0], [0, 7], [0, 0]].concat();
+        frame.extend((ApiKey::try_from(api.key).unwrap().request_header_version(version) > 1).then_some(0));
+        frame.extend((0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()));
+        frame
+    };
+    samples.filter(|(version, _)| (api.min..=api.max).contains(version)).map(frame).collect()
+}
+
 /// A request that is added to [`APIS`] is covered as soon as it has samples.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_request_of_a_user_without_rights_reaches_the_log() {
@@ -120,15 +137,8 @@ async fn no_request_of_a_user_without_rights_reaches_the_log() {
     assert_eq!(logged_in(&served, "broker").await.ask(&registration(1, 1), 4).await.error_code, 0);
     let before = served.log.image().position();
     for api in APIS {
-        let name = format!("{}RequestData\t", api.name);
-        let lines = include_str!("../../testdata/golden-rpcs.tsv").lines();
-        let samples = lines.filter_map(|line| line.strip_prefix(&name)?.split_once('\t'));
-        let samples = samples.map(|(version, hex)| (version.parse::<i16>().unwrap(), hex));
         let mut answered = 0;
-        for (version, hex) in samples.filter(|(version, _)| (api.min..=api.max).contains(version)) {
-            let mut frame = [api.key.to_be_bytes(), version.to_be_bytes(), [0, 0], [0, 7], [0, 0]].concat();
-            frame.extend((ApiKey::try_from(api.key).unwrap().request_header_version(version) > 1).then_some(0));
-            frame.extend((0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()));
+        for frame in golden_frames(api) {
             let mut mallory = logged_in(&served, "mallory").await;
             mallory.raw(&frame).await;
             answered += usize::from(mallory.frame().await.is_some());
@@ -136,4 +146,20 @@ async fn no_request_of_a_user_without_rights_reaches_the_log() {
         assert!(answered > 0, "no sample of {} was answered", api.name);
         assert_eq!(served.log.image().position(), before, "{}", api.name);
     }
+}
+
+/// Every other request is one that a client could send to a broker, which would not have accepted the connection.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_that_the_brokers_ban_can_only_log_in_and_send_what_brokers_send() {
+    let brokers_address_limits = AddressLimits::read("", |key| (key == PER_IP_OVERRIDES).then_some("127.0.0.1:0"));
+    let served = Served::start_with(AdminOptions { brokers_address_limits, ..AdminOptions::default() }).await;
+    let mut answered = Vec::new();
+    for api in APIS {
+        let mut client = served.client().await;
+        client.raw(&golden_frames(api)[0]).await;
+        answered.extend(client.frame().await.map(|_| api.name));
+    }
+    let expected = "Fetch ControlledShutdown SaslHandshake ApiVersions SaslAuthenticate AlterPartition Envelope FetchSnapshot \
+                    BrokerRegistration BrokerHeartbeat AllocateProducerIds AssignReplicasToDirs";
+    assert_eq!(answered.join(" "), expected);
 }

@@ -12,7 +12,7 @@ mod cluster;
 mod configurations;
 mod controllers_login;
 mod differential;
-mod faults;
+pub(crate) mod faults;
 mod findings;
 mod hostile;
 mod issuer;

@@ -14,6 +14,8 @@ pub(crate) const LITERAL: i8 = 3;
 pub(crate) const ALL: i8 = 2;
 /// `AclOperation.READ`.
 pub(crate) const READ: i8 = 3;
+/// `AclPermissionType.DENY`.
+pub(crate) const DENY: i8 = 2;
 /// `AclPermissionType.ALLOW`.
 pub(crate) const ALLOW: i8 = 3;
 

@@ -34,5 +34,6 @@ pub use self::server::{KafkaServer, ServerSpec};
 pub use self::stand_in::StandIn;
 pub use self::wire::KafkaConnection;
 pub(crate) use self::wire::request_frame;
+pub(crate) use self::wire::{LoopbackFrom, loopback_endpoint};
 pub use kafka_config::Properties;
 pub use kafka_config::private_file::write_private;

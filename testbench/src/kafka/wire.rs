@@ -22,6 +22,31 @@ const ANSWER_SIZE_MAX: usize = 16 << 20;
 /// The client id in our requests.
 const CLIENT_ID: &str = "xtask-interop";
 
+/// The listener at `host:port` on this machine, without TLS or a login.
+pub(crate) fn loopback_endpoint(address: &str) -> Result<metadata_core::image::Endpoint, String> {
+    let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).ok_or("it is not host:port")?;
+    Ok(metadata_core::image::Endpoint { host: "localhost".to_owned(), port, security_protocol: 0 })
+}
+
+/// The loopback interface, with connections that come from this address, such as 127.0.0.9.
+#[derive(Debug)]
+pub(crate) struct LoopbackFrom(pub(crate) Ipv4Addr);
+
+#[async_trait::async_trait]
+impl Network for LoopbackFrom {
+    async fn connect(&self, _: &str, port: u16) -> std::io::Result<Box<dyn Stream>> {
+        let socket = TcpSocket::new_v4()?;
+        socket.bind((self.0, 0).into())?;
+        let stream = socket.connect((Ipv4Addr::LOCALHOST, port).into()).await?;
+        stream.set_nodelay(true)?;
+        Ok(Box::new(stream))
+    }
+
+    async fn listen(&self, address: &str) -> std::io::Result<Box<dyn broker_service::network::Listener>> {
+        Tcp.listen(address).await
+    }
+}
+
 /// A connection to a broker or a controller.
 pub struct KafkaConnection {
     stream: Box<dyn Stream>,
@@ -39,15 +64,7 @@ impl KafkaConnection {
 
     /// The same from another address of the loopback interface, to a server on this machine.
     pub(crate) async fn open_from(source: Ipv4Addr, address: &str) -> Result<Self, String> {
-        let connecting = async {
-            let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
-            let port = port.ok_or_else(|| std::io::Error::other("it is not host:port"))?;
-            let socket = TcpSocket::new_v4()?;
-            socket.bind((source, 0).into())?;
-            socket.connect((Ipv4Addr::LOCALHOST, port).into()).await
-        };
-        let stream = connecting.await.map_err(|error| format!("no connection with {address}: {error}"))?;
-        Ok(Self { stream: Box::new(stream), correlation_id: 0 })
+        Self::open_in(&LoopbackFrom(source), address).await
     }
 
     /// The same in any network.

@@ -5,9 +5,11 @@
 //! questions. Every difference fails the history, unless [`explained`] has it.
 //!
 //! - [`history`] and [`request`] say what can happen; [`generate`] and [`settings`] draw it from a seed;
-//! - [`pair`] does it to two [`side`]s, with [`faults`], [`stages`] and [`clients`]; [`answers`], [`difference`] and [`broker_view`] compare;
+//! - [`pair`] does it to two [`side`]s, with [`faults`], [`stages`] and [`clients`]; [`answers`], [`difference`], [`broker_view`] and
+//!   [`access`] compare;
 //! - [`shrink`] finds the steps that matter, and [`report`] adds up.
 
+mod access;
 mod answers;
 mod broker_view;
 mod clients;

@@ -11,6 +11,7 @@ use futures::future::{join, try_join};
 use store_zk::client::ZkOp;
 use tokio::time::{Instant, sleep};
 
+use super::access::{denial_of_a_host, find_granted};
 use super::answers::{AnswerPair, Effect};
 use super::broker_view::quotas_in_effect;
 use super::clients::{Clients, Survey};
@@ -84,6 +85,11 @@ impl<'a> Pair<'a> {
         pair.tally.add("histories", way, 1);
         for request in first_requests(settings.is_secured) {
             try_join(pair.reference.require(&request), pair.migrated.require(&request)).await?;
+        }
+        if settings.is_secured && settings.denies_a_host {
+            for side in [&pair.reference, &pair.migrated] {
+                side.cluster.client.ask(0, &denial_of_a_host(), 1).await.map_err(Failure::failed)?;
+            }
         }
         pair.compare().await.map(|()| pair)
     }
@@ -414,15 +420,38 @@ impl<'a> Pair<'a> {
             let user = if self.is_secured { User::Admin } else { User::Anonymous };
             let (java, librdkafka) =
                 try_join(self.survey(Client::Java, user), self.survey(Client::Librdkafka, User::Anonymous)).await?;
-            let differences = [java.1, librdkafka.1, self.compare_quotas_in_effect(), self.verify().await?].concat();
+            let (granted, beyond_brokers) = self.compare_access().await;
+            let differences =
+                [java.1, librdkafka.1, beyond_brokers, self.compare_quotas_in_effect(), self.verify().await?].concat();
             if self.sort_out(differences.clone(), None).1.is_empty() || Instant::now() > deadline {
                 self.tally.add("compared", "answers", java.0 + librdkafka.0);
+                self.tally.add("compared", "requests granted by a controller", granted);
                 let existing: BTreeSet<_> = self.partitions.iter().map(|it| &it.topic).collect();
                 self.assigned.retain(|topic| existing.contains(topic));
                 return self.judge(differences, None);
             }
             sleep(ASK_AGAIN_AFTER).await;
         }
+    }
+
+    /// Returns the number of requests that our controller grants, and those of them that the reference's brokers refuse.
+    async fn compare_access(&self) -> (u64, Vec<Difference>) {
+        let has_same_rights = ["acl", "user alice", "user bob"].iter().all(|subject| !self.diverged.contains(*subject));
+        let Some(controller) = self.migrated.listeners_of_controller().filter(|_| has_same_rights) else {
+            return (0, Vec::new());
+        };
+        let mut beyond_brokers = find_granted(&controller).await;
+        let granted = beyond_brokers.len() as u64;
+        // Only the broker that is the controller grants some of them.
+        for id in self.reference.present_brokers() {
+            if !beyond_brokers.is_empty() {
+                beyond_brokers = &beyond_brokers - &find_granted(&self.reference.listeners_of_broker(id)).await;
+            }
+        }
+        let difference = |request: &String| {
+            Difference::between("a client of the controller", &format!("access: {request}"), ["refused", "granted"])
+        };
+        (granted, beyond_brokers.iter().filter_map(difference).collect())
     }
 
     /// A broker in ZooKeeper mode answers clients from ZooKeeper, so only its log shows whether a quota has reached it.

@@ -61,6 +61,10 @@ pub(super) struct BrokerSettings {
     pub(super) has_racks: bool,
     /// Whether the brokers are restarted with migration settings, in place of `go`.
     pub(super) uses_migration_settings: bool,
+    /// Whether the brokers allow one address no connection.
+    pub(super) bans_a_host: bool,
+    /// Whether an ACL names a host, if there is access control.
+    pub(super) denies_a_host: bool,
 }
 
 impl BrokerSettings {
@@ -78,6 +82,8 @@ impl BrokerSettings {
             is_secured: random.percent(60),
             has_racks: random.percent(30),
             uses_migration_settings: random.percent(30),
+            bans_a_host: random.percent(50),
+            denies_a_host: random.percent(40),
         }
     }
 

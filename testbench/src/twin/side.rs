@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use controller::failure::Failure;
+use kafka_config::address_limits::{BROKERS_PREFIX, PER_IP_OVERRIDES};
 
+use super::access::{BANNED_HOST, Listeners};
 use super::broker_view::read_settings;
 use super::clients::Clients;
 use super::faults::ActiveFault;
@@ -41,6 +43,8 @@ pub(super) struct Side<'a> {
     pub(super) kafka_controller: Option<KafkaServer>,
     /// The brokers' addresses at that listener.
     client_addresses: Vec<String>,
+    /// The controller's address there, unless the brokers get migration settings.
+    controller_client_address: Option<String>,
 }
 
 impl<'a> Side<'a> {
@@ -53,6 +57,11 @@ impl<'a> Side<'a> {
             setup = setup.broker_setting("listener.security.protocol.map", PROTOCOLS).broker_setting(SCRAM.0, SCRAM.1);
             setup = setup
                 .controller_setting("listener.security.protocol.map", &format!("{PROTOCOLS},CONTROLLER:PLAINTEXT"));
+        }
+        if settings.bans_a_host {
+            let ban = format!("{BANNED_HOST}:0");
+            setup = setup.broker_setting(PER_IP_OVERRIDES, &ban);
+            setup = setup.controller_setting(&format!("{BROKERS_PREFIX}{PER_IP_OVERRIDES}"), &ban);
         }
         let mut cluster = Cluster::prepare(run, setup).await?;
         let mut client_addresses = Vec::new();
@@ -69,11 +78,12 @@ impl<'a> Side<'a> {
         let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
         let mut controller_flags = vec!["--broker-config".to_owned(), file];
         let uses_migration_settings = settings.uses_migration_settings;
+        let mut controller_client_address = None;
         if uses_migration_settings {
             cluster.controllers.expect_migration_settings();
         } else if settings.is_secured {
-            let listener = format!("CLIENT={FIRST_CONTROLLER}@localhost:{}", port()?);
-            controller_flags.extend(["--client-listener".to_owned(), listener]);
+            let address = controller_client_address.insert(format!("localhost:{}", port()?));
+            controller_flags.extend(["--client-listener".to_owned(), format!("CLIENT={FIRST_CONTROLLER}@{address}")]);
         }
         cluster.start_brokers().await?;
         let stage = Stage::ZooKeeper;
@@ -87,6 +97,7 @@ impl<'a> Side<'a> {
             controller_flags,
             kafka_controller: None,
             client_addresses,
+            controller_client_address,
         })
     }
 
@@ -128,6 +139,19 @@ impl<'a> Side<'a> {
             (_, index) => self.client_addresses[index].clone(),
         };
         self.present_brokers().into_iter().map(address).collect::<Vec<_>>().join(",")
+    }
+
+    pub(super) fn listeners_of_broker(&self, id: i32) -> Listeners {
+        let index = id.cast_unsigned() as usize;
+        let with_scram = self.client_addresses.get(index).cloned();
+        Listeners { without_login: self.cluster.brokers[index].address.clone(), with_scram }
+    }
+
+    /// Where our controller stands in for a broker; `None` if it does not.
+    pub(super) fn listeners_of_controller(&self) -> Option<Listeners> {
+        let without_login = self.cluster.controllers.first_address_among_brokers().ok()?;
+        let is_running = (Stage::Prepared..=Stage::Finalized).contains(&self.stage);
+        is_running.then(|| Listeners { without_login, with_scram: self.controller_client_address.clone() })
     }
 
     pub(super) async fn send(&self, client: Client, user: User, request: &Request) -> Result<String, Failure> {

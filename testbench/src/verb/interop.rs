@@ -204,7 +204,8 @@ struct CaptureArgs {
 /// With one restart, through migration mode, and as Kafka's documentation describes it.
 const COMPARED: [Whose; 3] = [Whose::Ours, Whose::Ours, Whose::Kafkas];
 
-const QUICK: [Part; 5] = [Part::Configurations, Part::Differential, Part::Faults, Part::KafkaReads, Part::KafkaTests];
+const QUICK: [Part; 6] =
+    [Part::Configurations, Part::Differential, Part::Faults, Part::Hostile, Part::KafkaReads, Part::KafkaTests];
 
 const ALL: [Part; 8] = [
     Part::Configurations,

@@ -207,6 +207,7 @@ fn code(unfit: Unfit) -> Code {
         }
         Unfit::AuthorizerUnknown => Code::AuthorizerUnknown,
         Unfit::ZnodesOpen => Code::ZnodesOpen,
+        Unfit::HostsAdmitted => Code::HostsAdmitted,
         Unfit::TieredStorage => Code::VendorFeature,
     }
 }

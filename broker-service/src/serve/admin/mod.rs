@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kafka_config::address_limits::AddressLimits;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse, update_features_response};
 use kafka_protocol::protocol::StrBytes;
 use metadata_core::foreign_text::{SECURITY_LOG, excerpt};
@@ -68,6 +69,8 @@ pub struct AdminOptions {
     pub mutation_burst: Duration,
     /// When a replica that is not in sync may lead.
     pub unclean_elections: UncleanElections,
+    /// The limits for single addresses in the brokers' files. A host that they keep out can't be a client here either.
+    pub brokers_address_limits: AddressLimits,
 }
 
 impl Default for AdminOptions {
@@ -83,6 +86,7 @@ impl Default for AdminOptions {
             leader_imbalance_percent: 10,
             mutation_burst: Duration::from_secs(11),
             unclean_elections: UncleanElections::default(),
+            brokers_address_limits: AddressLimits::default(),
         }
     }
 }

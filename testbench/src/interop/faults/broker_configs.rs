@@ -39,10 +39,7 @@ async fn ask_controller(cluster: &Cluster<'_>) -> Result<Vec<i16>, Failure> {
     Ok(codes)
 }
 
-pub(in crate::interop) fn change_of_all_brokers(
-    name: &'static str,
-    value: &'static str,
-) -> IncrementalAlterConfigsRequest {
+pub(crate) fn change_of_all_brokers(name: &'static str, value: &'static str) -> IncrementalAlterConfigsRequest {
     let config = AlterableConfig::default()
         .with_name(StrBytes::from_static_str(name))
         .with_value(Some(StrBytes::from_static_str(value)));

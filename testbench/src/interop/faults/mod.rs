@@ -36,7 +36,7 @@ mod vanishing_brokers;
 mod without_go;
 mod wrong_moment;
 
-pub(super) use self::broker_configs::change_of_all_brokers;
+pub(crate) use self::broker_configs::change_of_all_brokers;
 use super::scenario::{Catalog, Scenario};
 
 const SCENARIOS: &[Scenario] = &[

@@ -2,9 +2,11 @@
 //!
 //! All traffic stays on the loopback interface, and every flood has a fixed number of connections and ends with its check.
 
+mod banned_host;
 mod floods;
 mod forged_registration;
 mod host_acls;
+mod kerberos_relay;
 mod lapsed_protection;
 mod quorum_certificate;
 mod refused_requests;
@@ -29,6 +31,8 @@ pub(super) const ATTACKS: Catalog = Catalog {
         Scenario { name: "floods", labels: &["X4", "X11"], run: |run| Box::pin(floods::run(run)) },
         Scenario { name: "quorum-certificate", labels: &["X7"], run: |run| Box::pin(quorum_certificate::run(run)) },
         Scenario { name: "lapsed-protection", labels: &["X8"], run: |run| Box::pin(lapsed_protection::run(run)) },
+        Scenario { name: "banned-host", labels: &[], run: |run| Box::pin(banned_host::run(run)) },
+        Scenario { name: "kerberos-relay", labels: &[], run: |run| Box::pin(kerberos_relay::run(run)) },
     ],
     sample: &["refused-requests", "forged-registration"],
 };

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use broker_service::kerberos::KeytabLogin;
 use controller::failure::Failure;
 use kafka_config::jaas::KERBEROS_MODULE;
 use local_process::Process;
@@ -35,9 +36,19 @@ fn principal(user: &str) -> String {
 impl Kdc {
     /// Creates the realm and a keytab for each user. Tickets for the servers last two minutes, so a run needs new ones.
     pub(in crate::interop) async fn start(folder: &Path) -> Result<Self, Failure> {
-        let (port, config, at) = (port()?, folder.join("krb5.conf"), folder.display());
+        Self::start_with(folder, Duration::from_secs(120), Duration::from_secs(300)).await
+    }
+
+    /// The same, with another lifetime of these tickets, and another `clockskew`, for which they are still accepted afterwards.
+    pub(in crate::interop) async fn start_with(
+        folder: &Path,
+        lifetime: Duration,
+        skew: Duration,
+    ) -> Result<Self, Failure> {
+        let (port, config, at, skew) = (port()?, folder.join("krb5.conf"), folder.display(), skew.as_secs());
         let text = format!(
-            "[libdefaults]\ndefault_realm = {REALM}\nudp_preference_limit = 1\n[realms]\n{REALM} = {{\nkdc = 127.0.0.1:{port}\n\
+            "[libdefaults]\ndefault_realm = {REALM}\nudp_preference_limit = 1\nclockskew = {skew}\n\
+             [realms]\n{REALM} = {{\nkdc = 127.0.0.1:{port}\n\
              kdc_listen = 127.0.0.1:{port}\nkdc_tcp_listen = 127.0.0.1:{port}\ndatabase_name = {at}/principals\n\
              key_stash_file = {at}/stash\n}}\n[logging]\ndefault = FILE:{at}/kdc.log\n"
         );
@@ -65,7 +76,7 @@ impl Kdc {
             run("kadmin.local", &format!("addprinc -randkey +requires_preauth {}", principal(user)))?;
             run("kadmin.local", &format!("ktadd -k {user}.keytab {}", principal(user)))?;
         }
-        run("kadmin.local", &format!("modprinc -maxlife 2m {}", principal(ADMIN)))?;
+        run("kadmin.local", &format!("modprinc -maxlife {}s {}", lifetime.as_secs(), principal(ADMIN)))?;
         let process =
             Process::spawn("krb5kdc", &["-n".to_owned()], configure).map_err(|error| failed().because(&error))?;
         let listening = async {
@@ -77,8 +88,14 @@ impl Kdc {
         Ok(Self { folder: folder.to_owned(), _process: process })
     }
 
-    pub(super) fn java_option(&self) -> String {
+    pub(in crate::interop) fn java_option(&self) -> String {
         format!("-Djava.security.krb5.conf={}", self.folder.join("krb5.conf").display())
+    }
+
+    /// The keytab of a user, for a client that is not Java's.
+    pub(in crate::interop) fn login_of(&self, user: &str) -> KeytabLogin {
+        let [keytab, config] = [&format!("{user}.keytab"), "krb5.conf"].map(|name| self.folder.join(name));
+        KeytabLogin { principal: principal(user), keytab, krb5_conf: Some(config) }
     }
 
     fn set_login(&self, key: &str, user: &str, properties: &mut Properties) {
@@ -95,7 +112,7 @@ impl Kdc {
         properties
     }
 
-    pub(super) fn set_at(&self, prefix: &str, properties: &mut Properties) {
+    pub(in crate::interop) fn set_at(&self, prefix: &str, properties: &mut Properties) {
         self.set_login(&format!("{prefix}.sasl.jaas.config"), ADMIN, properties);
         properties.set("sasl.kerberos.principal.to.local.rules", RULES);
     }

@@ -291,7 +291,7 @@ async fn a_new_disk_is_named_before_the_restart() {
 }
 
 /// What keeps brokers from being taken over, by the settings in a broker's file.
-const UNFIT: [(&str, Code); 8] = [
+const UNFIT: [(&str, Code); 9] = [
     ("inter.broker.protocol.version=2.8", Code::BrokerProtocol),
     ("control.plane.listener.name=SASL_PLAINTEXT", Code::ControlPlaneListener),
     (
@@ -302,6 +302,7 @@ const UNFIT: [(&str, Code); 8] = [
     ("security.inter.broker.protocol=SSL\nssl.client.auth=required", Code::BrokerLogin),
     ("authorizer.class.name=kafka.security.authorizer.AclAuthorizer", Code::SettingDiffers),
     ("zookeeper.set.acl=true", Code::ZnodesOpen),
+    ("max.connections.per.ip.overrides=10.0.0.7:0", Code::HostsAdmitted),
     ("confluent.tier.enable=true", Code::VendorFeature),
 ];
 

@@ -1,0 +1,139 @@
+//! Clients with tickets of a real KDC, at a controller that stands in for a listener with Kerberos.
+
+use std::io;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use broker_service::channel::{BrokerConnection, ChannelSecurity};
+use broker_service::network::{Listener, Network, Tcp};
+use broker_service::wire::Stream;
+use controller::failure::Failure;
+use kafka_protocol::ResponseError::TopicAuthorizationFailed;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest};
+use metadata_core::id::NodeId;
+use metadata_core::image::Endpoint;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::{sleep, timeout};
+
+use super::secured_cluster::CONTROLLER;
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, topic_name};
+use crate::interop::issuer::{ADMIN, GUEST, IMPOSTOR, Kdc};
+use crate::interop::lab::port;
+use crate::kafka::Properties;
+
+const TICKET_LIFETIME: Duration = Duration::from_secs(15);
+const CLOCK_SKEW: Duration = Duration::from_secs(10);
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let kdc = Kdc::start_with(&run.folder, TICKET_LIFETIME, CLOCK_SKEW).await?;
+    let (cluster, endpoint) = take_over(run, &kdc).await?;
+    let recorder = Arc::<Recorder>::default();
+    let log_in = async |user: &str| {
+        let security = ChannelSecurity::default().over(Arc::<Recorder>::clone(&recorder));
+        BrokerConnection::open(&endpoint, &security.with_kerberos(&kdc.login_of(user), "kafka")?, NodeId::NONE).await
+    };
+
+    let mut admin = log_in(ADMIN).await.map_err(Failure::failed)?;
+    let created = create_topic(&mut admin, "by-admin").await;
+    run.check("the super user creates a topic", created == Ok(0), format_args!("{created:?}"));
+    let replayed =
+        recorder.replay(&endpoint).await.map_err(|error| Failure::failed("a replay fails").because(&error))?;
+    let is_refused = replayed.contains("login is refused") && !replayed.contains("by-admin");
+    let is_logged = cluster.controllers.has_logged("the message is a replay");
+    run.check(
+        "a recording of that connection is refused",
+        is_refused && is_logged,
+        format_args!("logged: {is_logged}"),
+    );
+
+    let refusal = log_in(IMPOSTOR).await.err();
+    let is_refused = refusal.as_ref().is_some_and(|it| it.contains("login is refused"));
+    run.check("a principal that no rule names is refused", is_refused, format_args!("{refusal:?}"));
+
+    let mut guest = log_in(GUEST).await.map_err(Failure::failed)?;
+    let created = create_topic(&mut guest, "by-guest").await;
+    let is_refused = created == Ok(TopicAuthorizationFailed.code());
+    run.check("a user without rights creates none", is_refused, format_args!("{created:?}"));
+    let listed = guest.ask(&MetadataRequest::default().with_topics(None), 9).await.map(|it| it.topics.len());
+    run.check("no request goes to a broker in the controller's name", listed.is_err(), format_args!("{listed:?}"));
+
+    sleep(TICKET_LIFETIME + CLOCK_SKEW).await;
+    let created = create_topic(&mut admin, "too-late").await;
+    run.check("the super user's rights end with the ticket", created.is_err(), format_args!("{created:?}"));
+    let created = create_topic(&mut log_in(ADMIN).await.map_err(Failure::failed)?, "in-time").await;
+    run.check("a new ticket brings them back", created == Ok(0), format_args!("{created:?}"));
+    cluster.check_works().await
+}
+
+/// Returns the cluster, and the controller's address at the clients' listener.
+async fn take_over<'a>(run: &'a Run, kdc: &Kdc) -> Result<(Cluster<'a>, Endpoint), Failure> {
+    let mut shared = Properties::new()
+        .with("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CLIENTS:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT")
+        .with("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
+        .with("super.users", "User:admin;User:ANONYMOUS");
+    kdc.set_at("listener.name.clients.gssapi", &mut shared);
+    let setup = Setup::brokers(2).controller_setting("zk2kraft.accept.super.users", "true");
+    let setup = shared.iter().fold(setup, |setup, (key, value)| setup.setting(key, value));
+    let mut cluster = Cluster::prepare(run, setup).await?;
+    for broker in &mut cluster.brokers {
+        broker.settings.set("listeners", format!("PLAINTEXT://{},CLIENTS://localhost:{}", broker.address, port()?));
+        broker.java.push(kdc.java_option());
+    }
+    cluster.start_brokers().await?;
+    cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
+    let endpoint = Endpoint { host: "localhost".to_owned(), port: port()?, security_protocol: 2 };
+    cluster
+        .start_controllers_with(&[&format!("--client-listener=CLIENTS={CONTROLLER}@localhost:{}", endpoint.port)])
+        .await?;
+    cluster.operator.require(&["go"]).await?;
+    cluster.wait_until_in_sync().await?;
+    Ok((cluster, endpoint))
+}
+
+async fn create_topic(connection: &mut BrokerConnection, name: &str) -> Result<i16, String> {
+    let topic = CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(2);
+    let response = connection.ask(&CreateTopicsRequest::default().with_topics(vec![topic]), 5).await?;
+    response.topics.first().map(|it| it.error_code).ok_or_else(|| "the response names no topic".to_owned())
+}
+
+/// A network that keeps what clients send, as an eavesdropper would.
+#[derive(Debug, Default)]
+struct Recorder(Arc<Mutex<Vec<u8>>>);
+
+impl Recorder {
+    /// Sends the recording on a new connection, and returns what comes back until it ends.
+    async fn replay(&self, endpoint: &Endpoint) -> io::Result<String> {
+        let recording = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut stream = Tcp.connect(&endpoint.host, endpoint.port).await?;
+        stream.write_all(&recording).await?;
+        let mut responses = Vec::new();
+        // The connection may be reset, because the controller has not read everything.
+        drop(timeout(REACTION_MAX, stream.read_to_end(&mut responses)).await);
+        Ok(String::from_utf8_lossy(&responses).into_owned())
+    }
+}
+
+#[async_trait]
+impl Network for Recorder {
+    async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn Stream>> {
+        let (responses, mut onward) = tokio::io::split(Tcp.connect(host, port).await?);
+        let (requests, mut sent) = tokio::io::duplex(1 << 16);
+        let recording = Arc::clone(&self.0);
+        tokio::spawn(async move {
+            let mut bytes = Vec::new();
+            while sent.read_buf(&mut bytes).await.is_ok_and(|count| count > 0) {
+                recording.lock().unwrap_or_else(PoisonError::into_inner).extend(&bytes);
+                if onward.write_all(&std::mem::take(&mut bytes)).await.is_err() {
+                    break;
+                }
+            }
+        });
+        Ok(Box::new(tokio::io::join(responses, requests)))
+    }
+
+    async fn listen(&self, address: &str) -> io::Result<Box<dyn Listener>> {
+        Tcp.listen(address).await
+    }
+}

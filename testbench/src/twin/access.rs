@@ -1,0 +1,144 @@
+//! Whether a client can do something through a controller that it could not do at a broker, from the same address.
+//!
+//! The requests change nothing even if they are granted: they only validate, read, or delete the messages before offset 0.
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use broker_service::Secret;
+use broker_service::channel::{BrokerConnection, ChannelSecurity, SaslCredentials, SaslMechanism};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{
+    CreateAclsRequest, CreateTopicsRequest, DeleteRecordsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
+};
+use kafka_protocol::protocol::StrBytes;
+use metadata_core::id::NodeId;
+use metadata_core::image::Endpoint;
+
+use super::request::PASSWORD;
+use crate::harness::topic_name;
+use crate::interop::faults::change_of_all_brokers;
+use crate::kafka::LoopbackFrom;
+use crate::kafka::acl::{ALL, DENY, LITERAL, TOPIC, describe_all};
+
+/// In some histories the brokers allow this address no connection.
+pub(super) const BANNED_HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 8);
+/// In some histories an ACL denies this address every topic.
+const DENIED_HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 9);
+
+/// The addresses of one server.
+pub(super) struct Listeners {
+    pub(super) without_login: String,
+    pub(super) with_scram: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Probe {
+    CreateTopic,
+    ChangeBrokerConfig,
+    ListReassignments,
+    DescribeAcls,
+    DescribeTopic,
+    DeleteRecords,
+}
+
+impl Probe {
+    const ALL: [Self; 6] = [
+        Self::CreateTopic,
+        Self::ChangeBrokerConfig,
+        Self::ListReassignments,
+        Self::DescribeAcls,
+        Self::DescribeTopic,
+        Self::DeleteRecords,
+    ];
+
+    /// The error code in the response, if it has one.
+    async fn send(self, connection: &mut BrokerConnection) -> Result<Option<i16>, String> {
+        Ok(match self {
+            Self::CreateTopic => {
+                let topic = CreatableTopic::default().with_name(topic_name("probe"));
+                let topics = vec![topic.with_num_partitions(1).with_replication_factor(1)];
+                let request = CreateTopicsRequest::default().with_topics(topics).with_validate_only(true);
+                connection.ask(&request, 5).await?.topics.first().map(|it| it.error_code)
+            }
+            Self::ChangeBrokerConfig => {
+                let request = change_of_all_brokers("log.retention.ms", "172800000").with_validate_only(true);
+                connection.ask(&request, 1).await?.responses.first().map(|it| it.error_code)
+            }
+            Self::ListReassignments => {
+                let request = ListPartitionReassignmentsRequest::default().with_topics(None);
+                Some(connection.ask(&request, 0).await?.error_code)
+            }
+            Self::DescribeAcls => Some(connection.ask(&describe_all(), 1).await?.error_code),
+            Self::DescribeTopic => {
+                let topics = vec![MetadataRequestTopic::default().with_name(Some(topic_name("first")))];
+                let request =
+                    MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
+                connection.ask(&request, 9).await?.topics.first().map(|it| it.error_code)
+            }
+            Self::DeleteRecords => {
+                let topic = DeleteRecordsTopic::default().with_name(topic_name("first"));
+                let topics = vec![topic.with_partitions(vec![DeleteRecordsPartition::default()])];
+                let response = connection.ask(&DeleteRecordsRequest::default().with_topics(topics), 1).await?;
+                response.topics.first().and_then(|it| it.partitions.first()).map(|it| it.error_code)
+            }
+        })
+    }
+}
+
+/// The requests that get past the authorization at a server, each with its sender. A closed connection counts as a refusal, and
+/// so does `NOT_CONTROLLER`, after which a client asks another server.
+pub(super) async fn find_granted(server: &Listeners) -> BTreeSet<String> {
+    use ResponseError::{ClusterAuthorizationFailed, NotController, TopicAuthorizationFailed};
+    let refusals = [ClusterAuthorizationFailed, TopicAuthorizationFailed, NotController].map(|it| it.code());
+    let users = server.with_scram.iter().flat_map(|address| [(Some("alice"), address), (Some("bob"), address)]);
+    let mut granted = BTreeSet::new();
+    for (user, address) in users.chain([(None, &server.without_login)]) {
+        for source in [Ipv4Addr::LOCALHOST, BANNED_HOST, DENIED_HOST] {
+            let mut open = None;
+            for probe in Probe::ALL {
+                let connection = match open.take() {
+                    Some(connection) => Ok(connection),
+                    None => connect(source, address, user).await,
+                };
+                let Ok(mut connection) = connection else { break };
+                let Ok(code) = probe.send(&mut connection).await else { continue };
+                if code.is_some_and(|code| !refusals.contains(&code)) {
+                    granted.insert(format!("{probe:?} by {} from {source}", user.unwrap_or("an anonymous client")));
+                }
+                open = Some(connection);
+            }
+        }
+    }
+    granted
+}
+
+async fn connect(source: Ipv4Addr, address: &str, user: Option<&str>) -> Result<BrokerConnection, String> {
+    let mut security = ChannelSecurity::default().over(Arc::new(LoopbackFrom(source)));
+    if let Some(user) = user {
+        let mechanism = SaslMechanism::ScramSha256;
+        security =
+            security.with_sasl(SaslCredentials { mechanism, user: user.into(), password: Secret::new(PASSWORD) });
+    }
+    let endpoint =
+        Endpoint { security_protocol: if user.is_some() { 2 } else { 0 }, ..crate::kafka::loopback_endpoint(address)? };
+    BrokerConnection::open(&endpoint, &security, NodeId::NONE).await
+}
+
+/// Denies `alice`, who may otherwise use every topic, all of them from one address.
+pub(super) fn denial_of_a_host() -> CreateAclsRequest {
+    let entry = AclCreation::default()
+        .with_resource_type(TOPIC)
+        .with_resource_name("*".into())
+        .with_resource_pattern_type(LITERAL)
+        .with_principal("User:alice".into())
+        .with_host(StrBytes::from_string(DENIED_HOST.to_string()))
+        .with_operation(ALL)
+        .with_permission_type(DENY);
+    CreateAclsRequest::default().with_creations(vec![entry])
+}
