@@ -28,6 +28,8 @@ pub mod channel;
 mod convert;
 pub mod decide;
 mod error;
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
 #[cfg(test)]
 mod golden;
 #[cfg(any(feature = "kerberos", feature = "tls"))]

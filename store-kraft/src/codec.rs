@@ -64,15 +64,15 @@ pub(crate) enum CodecError {
     Encode(#[from] bincode::error::EncodeError),
 }
 
-fn config() -> impl bincode::config::Config {
-    bincode::config::standard().with_limit::<BYTES_MAX>()
+fn config<const LIMIT: usize>() -> impl bincode::config::Config {
+    bincode::config::standard().with_limit::<LIMIT>()
 }
 
 /// Encodes a value.
 pub(crate) fn encode<T: Serialize>(kind: Kind, value: &T) -> Result<Vec<u8>, CodecError> {
     let mut bytes = vec![FORMAT, kind as u8, VERSION];
     let mut writer = VecWriter(&mut bytes);
-    bincode::serde::encode_into_writer(value, &mut writer, config())?;
+    bincode::serde::encode_into_writer(value, &mut writer, config::<BYTES_MAX>())?;
     match bytes.len() {
         length if length > BYTES_MAX => Err(CodecError::TooLarge(length)),
         _ => Ok(bytes),
@@ -96,7 +96,13 @@ pub(crate) fn decode<T: DeserializeOwned>(kind: Kind, bytes: &[u8]) -> Result<T,
     let Some(body) = bytes.strip_prefix(&[FORMAT, kind as u8, VERSION]) else {
         return Err(CodecError::Header { expected: kind, found: bytes.iter().take(3).copied().collect() });
     };
-    let (value, read) = bincode::serde::decode_from_slice(body, config())?;
+    // bincode reserves the announced length of a text, up to its limit, before it finds that the text is missing. The limit
+    // can't be the length of the body, because it must be a constant, and a number of one byte counts as eight.
+    let (value, read) = match body.len() {
+        ..=0x1000 => bincode::serde::decode_from_slice(body, config::<{ 0x1000 * 16 }>())?,
+        0x1001..=0x1_0000 => bincode::serde::decode_from_slice(body, config::<{ 0x1_0000 * 16 }>())?,
+        _ => bincode::serde::decode_from_slice(body, config::<BYTES_MAX>())?,
+    };
     match body.len() - read {
         0 => Ok(value),
         rest => Err(CodecError::Trailing(rest)),

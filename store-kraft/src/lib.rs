@@ -57,6 +57,8 @@ mod codec;
 mod disk;
 pub mod fetch;
 mod format;
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
 mod health;
 mod kraft_log;
 pub mod log;

@@ -4,6 +4,7 @@
 //! - `codegen` generates the record types of `metadata-core` from their table;
 //! - `suite` runs every test and accounts for each;
 //! - `ci` runs every check;
+//! - `fuzz` runs the fuzzers;
 //! - `dist` builds the release files;
 //! - `verb` has a small module for each verb.
 
@@ -15,6 +16,7 @@ mod codegen;
 #[path = "../../zk2kraft/src/cli/columns.rs"]
 mod columns;
 mod dist;
+mod fuzz;
 mod outcome;
 mod suite;
 mod testbench;
@@ -51,6 +53,8 @@ enum Verb {
     Ci(every_check::Args),
     /// Run the long versions of `ci`'s trials, for an hour, before a large piece of work is finished
     Prove(prove::Args),
+    /// Run the fuzzers, and report their coverage and findings
+    Fuzz(fuzz::Args),
     /// Format the code, regenerate generated files, and apply clippy's safe fixes
     Fix,
     /// Generate the record types from their table
@@ -65,6 +69,7 @@ impl Verb {
             Self::Test(_) => "test",
             Self::Ci(_) => "ci",
             Self::Prove(_) => "prove",
+            Self::Fuzz(_) => "fuzz",
             Self::Fix => "fix",
             Self::Codegen(_) => "codegen",
             Self::Dist => "dist",
@@ -76,6 +81,7 @@ impl Verb {
             Self::Test(args) => test::run(args).await,
             Self::Ci(args) => every_check::run(args).await,
             Self::Prove(args) => prove::run(args).await,
+            Self::Fuzz(args) => fuzz::run(args).await,
             Self::Fix => fix::run(),
             Self::Codegen(args) => codegen::run(&args).map(|said| Outcome::default().say(said)),
             Self::Dist => dist::run(),

@@ -20,12 +20,14 @@ mod describe;
 mod encoded;
 mod end_offsets;
 mod followers;
+#[cfg(feature = "fuzzing")]
+pub(crate) mod fuzzing;
 mod link;
 mod offline_replicas;
 mod probe;
 mod queue;
 mod requests;
-mod sasl;
+pub(crate) mod sasl;
 mod security;
 mod settings;
 #[cfg(feature = "tls")]

@@ -7,6 +7,8 @@
 mod absent;
 #[cfg(feature = "kerberos")]
 mod accept;
+#[cfg(feature = "fuzzing")]
+pub(crate) mod fuzzing;
 #[cfg(feature = "kerberos")]
 mod initiate;
 #[cfg(feature = "kerberos")]

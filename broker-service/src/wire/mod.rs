@@ -5,6 +5,8 @@ mod api;
 mod connection;
 mod envelope;
 mod frame;
+#[cfg(feature = "fuzzing")]
+pub(crate) mod fuzzing;
 mod gssapi;
 mod guard;
 mod lanes;

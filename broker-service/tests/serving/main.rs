@@ -6,6 +6,9 @@ mod brokers;
 #[cfg(test)]
 mod client;
 #[cfg(test)]
+#[cfg(feature = "fuzzing")]
+mod cost;
+#[cfg(test)]
 mod forwarded;
 #[cfg(test)]
 mod hostile;

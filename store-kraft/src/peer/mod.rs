@@ -19,6 +19,8 @@
 pub(crate) mod announcer;
 pub(crate) mod dialer;
 mod frame;
+#[cfg(feature = "fuzzing")]
+pub(crate) mod fuzzing;
 mod link;
 pub(crate) mod message;
 pub(crate) mod network;

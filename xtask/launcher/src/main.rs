@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 /// The verbs of package `xtask`. All others belong to the test bench.
-const TOOLS: [&str; 6] = ["ci", "codegen", "dist", "fix", "prove", "test"];
+const TOOLS: [&str; 7] = ["ci", "codegen", "dist", "fix", "fuzz", "prove", "test"];
 
 /// Verbs that run long enough to justify an optimized build.
 const COMPUTING: [&str; 3] = ["bench", "chaos", "sim"];

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 /// All of our crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &[&str]); 15] = [
+const ARROWS: [(&str, &[&str]); 16] = [
     ("metadata-core", &[]),
     ("kafka-config", &["metadata-core"]),
     ("fencing", &["metadata-core"]),
@@ -57,6 +57,7 @@ const ARROWS: [(&str, &[&str]); 15] = [
             "store-zk",
         ],
     ),
+    ("fuzz", &["broker-service", "kafka-config", "metadata-core", "store-kraft", "store-zk"]),
     ("xtask", &[]),
     (
         "testbench",

@@ -1,5 +1,7 @@
 //! SASL authentication to a broker: SaslHandshake, then SaslAuthenticate, as in Kafka's clients.
 
+#[cfg(feature = "fuzzing")]
+pub(crate) mod fuzzing;
 mod oauth;
 mod provider;
 mod scram;

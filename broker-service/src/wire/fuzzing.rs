@@ -1,0 +1,128 @@
+//! Whole connections whose bytes are known in advance.
+
+use std::io::Cursor;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{LazyLock, Mutex};
+
+use async_trait::async_trait;
+use connection_slots::{Slot, Slots};
+use kafka_protocol::messages::ApiVersionsResponse;
+use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
+use metadata_core::id::NodeId;
+use tokio::io::{join, sink};
+
+use super::connection::{Access, Exchange, converse};
+use super::lanes::Lanes;
+use super::login::OwnLogin;
+use super::principal_rules::PrincipalRules;
+use super::{Caller, Forwarded, ListenerLimits, Neighbour, Neighbours, Request, Response, Service, Stream};
+use crate::serve::failed;
+use crate::{KafkaError, Principal, Secret};
+
+const CLIENT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
+
+/// A connection on which `bytes` arrive, and which takes whatever is sent.
+pub(crate) fn scripted_stream(bytes: &[u8]) -> Box<dyn Stream> {
+    Box::new(join(Cursor::new(bytes.to_vec()), sink()))
+}
+
+/// Opens envelopes, and refuses every request.
+struct RefusingService;
+
+#[async_trait]
+impl Service for RefusingService {
+    async fn answer(&self, _: &Caller, request: Request, version: i16) -> Response {
+        let refusal = KafkaError::ClusterAuthorizationFailed;
+        if let Request::Envelope(envelope) = &request
+            && let Ok(forwarded) = Forwarded::open(envelope.clone())
+        {
+            return Response::Envelope(forwarded.close(&failed(&forwarded.request, refusal, forwarded.version())));
+        }
+        failed(&request, refusal, version)
+    }
+
+    fn has_cluster_action(&self, _: &Caller) -> bool {
+        false
+    }
+}
+
+/// A broker with the bytes that it sends on each of its connections, the last one first.
+struct ScriptedBroker(Mutex<Vec<Box<dyn Stream>>>);
+
+#[async_trait]
+impl Neighbours for ScriptedBroker {
+    async fn connect(&self) -> Result<Neighbour, String> {
+        let stream = self.0.lock().ok().and_then(|mut streams| streams.pop());
+        Ok(Neighbour { id: NodeId(1), stream: stream.ok_or("the script has no further connection")? })
+    }
+
+    async fn api_versions(&self) -> Result<ApiVersionsResponse, String> {
+        Err("the script has no versions".to_owned())
+    }
+
+    fn has_better(&self, _: NodeId) -> bool {
+        false
+    }
+
+    fn may_authorize_by_host(&self) -> bool {
+        false
+    }
+
+    async fn own_entry(&self) -> Option<MetadataResponseBroker> {
+        Some(MetadataResponseBroker::default().with_node_id(3000.into()))
+    }
+
+    fn delegation_token_owner(&self, token_id: &str) -> Option<Principal> {
+        (token_id == "token").then(|| Principal::user("owner"))
+    }
+}
+
+fn exchange<'a>(client: &[u8], slot: &'a Slot, lanes: &'a Lanes) -> (Exchange<'a, Box<dyn Stream>>, Caller) {
+    let (stream, idle_max) = (scripted_stream(client), ListenerLimits::default().idle_max);
+    let principal = Principal::anonymous();
+    let caller = Caller { address: CLIENT, principal, token_authenticated: false, client_id: String::new() };
+    (
+        Exchange {
+            stream,
+            address: CLIENT,
+            idle_max,
+            slot,
+            lanes,
+            service: &RefusingService,
+            access: Access::default(),
+        },
+        caller,
+    )
+}
+
+/// Decodes a frame without its length.
+pub fn decode_request(frame: &[u8]) -> Option<Request> {
+    Request::read(frame.to_vec().into()).ok().map(|(_, request)| request)
+}
+
+/// Serves a `client` at the controllers' own listener. With `requires_login` it must log in as `alice` with the password `secret`.
+pub async fn serve_connection(client: &[u8], requires_login: bool) {
+    let Ok((slot, _)) = Slots::new(1, 1).take(CLIENT.ip()) else { return };
+    let lanes = Lanes::default();
+    let (exchange, caller) = exchange(client, &slot, &lanes);
+    let login = OwnLogin::Plain([("alice".to_owned(), Secret::new("secret"))].into_iter().collect());
+    drop(converse(exchange, caller, Some(&login).filter(|_| requires_login)).await);
+}
+
+/// Serves a `client` at a listener among the brokers, with SASL. `broker` has what a broker sends on each connection that the
+/// controller opens: the first is the client's, and the second asks who owns an OAuth token.
+pub async fn relay_connection(client: &[u8], broker: [&[u8]; 2]) {
+    let Ok((slot, _)) = Slots::new(1, 1).take(CLIENT.ip()) else { return };
+    let lanes = Lanes::default();
+    let (exchange, caller) = exchange(client, &slot, &lanes);
+    let broker = ScriptedBroker(Mutex::new(broker.into_iter().rev().map(scripted_stream).collect()));
+    drop(super::relay::relay(exchange, caller, true, None, &broker).await);
+}
+
+/// The user of a certificate in DER, by rules of the kind that Kafka's documentation suggests.
+pub fn map_certificate(certificate: &[u8]) -> Option<String> {
+    static RULES: LazyLock<Result<PrincipalRules, String>> = LazyLock::new(|| {
+        PrincipalRules::parse("RULE:^CN=(.*?),OU=(.*?),O=.*$/$1@$2/L,RULE:^.*CN=([a-z.]*).*$/$1/U,DEFAULT")
+    });
+    RULES.as_ref().ok()?.name_of(&super::subject::subject(certificate)?)
+}

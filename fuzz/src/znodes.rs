@@ -1,0 +1,159 @@
+//! Znodes, which many clients can write. Each line of an input is a path, a space, and the znode's data.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use metadata_core::id::ZkVersion;
+use metadata_core::image::{MetadataDelta, MetadataImage};
+use metadata_core::metadata_version::MetadataVersion;
+use store_zk::backup::Backup;
+use store_zk::import::{ImportContext, import_tree};
+use store_zk::znode::password::PasswordSecret;
+use store_zk::znode::path::{Family, Place};
+use store_zk::znode::{
+    Malformed, Znode, acl, broker, cluster, config, controller, marker, notification, partition, producer_ids, token,
+    topic,
+};
+
+use crate::Target;
+use crate::captures::read_files;
+use crate::script::asks_for_many_iterations;
+
+/// The `password.encoder.secret` of the captured clusters.
+const SECRET: &str = "encoders-secret";
+
+macro_rules! targets {
+    ($($target:ident $name:literal),+) => {
+        $(pub(crate) const $target: Target =
+            Target { name: $name, decode: |input| decode_tree($name, input), seeds: || captured_trees($name) };)+
+    };
+}
+
+targets!(
+    TOPICS "znodes_topics",
+    CONFIGS "znodes_configs",
+    USERS_AND_QUOTAS "znodes_users_and_quotas",
+    ACLS "znodes_acls",
+    TOKENS "znodes_tokens",
+    BROKERS "znodes_brokers",
+    CONTROLLER "znodes_controller",
+    NOTIFICATIONS "znodes_notifications"
+);
+
+/// The name of the target for the znode at `path`; `None` if its data is never read. A new family does not compile until it has one.
+fn target_of(path: &str) -> Option<&'static str> {
+    let target = match Place::of(path).family() {
+        Family::Topics | Family::PartitionStates | Family::PendingDeletions | Family::AdminRequests => TOPICS,
+        Family::TopicConfigs | Family::BrokerConfigs => CONFIGS,
+        Family::Users | Family::Clients | Family::Ips => USERS_AND_QUOTAS,
+        Family::Acls => ACLS,
+        Family::DelegationTokens => TOKENS,
+        Family::BrokerIds | Family::Features | Family::ClusterId => BROKERS,
+        Family::Controller | Family::Migration | Family::ProducerIds => CONTROLLER,
+        Family::Notifications | Family::BrokerEvents => NOTIFICATIONS,
+        Family::Containers | Family::OldConsumers | Family::Unknown => return None,
+    };
+    Some(target.name)
+}
+
+/// Configs of a topic are imported with the topic, so their target needs both.
+fn is_in(target: &str, path: &str) -> bool {
+    target_of(path).is_some_and(|it| it == target || (target, it) == (CONFIGS.name, TOPICS.name))
+}
+
+fn decode_tree(target: &str, input: &[u8]) {
+    if asks_for_many_iterations(input, "iterations:") {
+        return;
+    }
+    let parse = |line: &[u8]| {
+        let mut fields = line.splitn(2, |byte| *byte == b' ');
+        let path = str::from_utf8(fields.next()?).ok().filter(|path| is_in(target, path))?;
+        Some((path.to_owned(), Znode::new(fields.next()?.to_vec(), ZkVersion::default())))
+    };
+    let tree: BTreeMap<String, Znode> = input.split(|byte| *byte == b'\n').filter_map(parse).collect();
+    for (path, znode) in &tree {
+        decode_znode(path, znode.content().unwrap_or_default());
+    }
+    let context =
+        ImportContext { secret: Some(PasswordSecret::new(SECRET)), metadata_version: MetadataVersion::V3_9_IV0 };
+    // If the log refused what the import accepts, `preflight` would pass and the copy would fail after the claim.
+    if let Ok((records, _)) = import_tree(&tree, context) {
+        records.iter().try_for_each(|record| record.encode(&mut Vec::new())).expect("imported records can be written");
+        MetadataDelta::new(&MetadataImage::empty()).replay_all(&records).expect("imported records can be replayed");
+    }
+}
+
+fn decode_znode(path: &str, data: &[u8]) {
+    macro_rules! round_trip {
+        ($znode:ty $(, $wrap:ident)?) => {
+            check_round_trip(data, |data| <$znode>::decode($($wrap)?(data)), |it| it.encode().to_vec())
+        };
+    }
+    match Place::of(path) {
+        Place::Topic(_) => round_trip!(topic::TopicZnode),
+        Place::PartitionState(..) => round_trip!(partition::PartitionState),
+        Place::TopicConfig(_)
+        | Place::BrokerConfig(_)
+        | Place::User(_)
+        | Place::UserClient(..)
+        | Place::Client(_)
+        | Place::Ip(_) => {
+            round_trip!(config::ConfigZnode, Some);
+        }
+        Place::Acl(..) => round_trip!(acl::AclZnode, Some),
+        Place::Token(_) => round_trip!(token::TokenZnode),
+        Place::Controller => round_trip!(controller::ControllerZnode),
+        Place::Migration => round_trip!(marker::Marker, Some),
+        Place::ControllerEpoch => drop(controller::decode_epoch(data)),
+        Place::ProducerIds => drop(producer_ids::ProducerIdBlock::decode(Some(data)).map(|it| it.map(|it| it.next()))),
+        Place::BrokerId(_) => drop(broker::BrokerIdZnode::decode(data).map(|it| it.metadata_versions())),
+        Place::Feature => drop(cluster::FeatureZnode::decode(data)),
+        Place::ClusterId => drop(cluster::decode_cluster_id(data)),
+        Place::ConfigChange => drop(notification::decode_config_change(data)),
+        Place::AclChange => {
+            drop((notification::decode_acl_change(data), notification::decode_extended_acl_change(data)))
+        }
+        Place::LogDirEvent => drop(notification::decode_log_dir_event(data)),
+        _ => {}
+    }
+}
+
+/// What we write must be readable, and be written in the same way again. The first decoding may keep more, for warnings.
+fn check_round_trip<T>(data: &[u8], decode: impl Fn(&[u8]) -> Result<T, Malformed>, encode: impl Fn(&T) -> Vec<u8>) {
+    if let Ok(written) = decode(data).map(|value| encode(&value)) {
+        let again = encode(&decode(&written).expect("a znode that we write can be read"));
+        assert_eq!(String::from_utf8_lossy(&again), String::from_utf8_lossy(&written));
+    }
+}
+
+/// One seed for each captured znode, but a topic's znodes stay together, up to its second partition.
+fn captured_trees(target: &str) -> Vec<Vec<u8>> {
+    let mut seeds =
+        BTreeSet::from_iter(UNCAPTURED.iter().filter(|it| is_in(target, it.0)).map(|it| line(it.0, it.1.as_bytes())));
+    for file in read_files("store-zk/testdata/captured", "jsonl") {
+        let mut groups: BTreeMap<String, Vec<u8>> = BTreeMap::new();
+        let tree = Backup::parse(&String::from_utf8_lossy(&file)).expect("the capture is valid").znodes;
+        for (path, znode) in tree.iter().filter(|(path, _)| is_in(target, path)) {
+            let group = match Place::of(path) {
+                Place::Partition(_, partition) | Place::PartitionState(_, partition) if partition.0 > 1 => continue,
+                Place::Topic(name) | Place::PartitionState(name, _) | Place::TopicConfig(name) => name,
+                _ => path,
+            };
+            groups.entry(group.to_owned()).or_default().extend(line(path, &znode.data));
+        }
+        seeds.extend(groups.into_values());
+    }
+    seeds.into_iter().collect()
+}
+
+/// Znodes that a cluster at rest does not have.
+const UNCAPTURED: [(&str, &str); 2] = [
+    ("/log_dir_event_notification/log_dir_event_0000000000", r#"{"version":1,"broker":1,"event":1}"#),
+    (
+        "/migration",
+        r#"{"version":0,"kraft_controller_id":3000,"kraft_controller_epoch":2,"kraft_metadata_offset":9,"kraft_metadata_epoch":2}"#,
+    ),
+];
+
+fn line(path: &str, data: &[u8]) -> Vec<u8> {
+    [path.as_bytes(), b" ", data, b"\n"].concat()
+}

@@ -1,0 +1,47 @@
+//! Messages of another controller, as far as they get before openraft sees them.
+
+use metadata_core::id::NodeId;
+use openraft::raft::VoteRequest;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::frame::{self, MESSAGE_BYTES_MAX};
+use super::message::{Answer, Hello, Request, Welcome, append_request, snapshot_request};
+use super::plausible::RequestCheck;
+use crate::codec::{self, Kind};
+
+/// Reads the frames of a connection until one is refused.
+pub async fn read_peer_frames(mut stream: &[u8]) {
+    while let Ok(Some(message)) = frame::read(&mut stream, MESSAGE_BYTES_MAX).await {
+        read_peer_message(&message);
+    }
+}
+
+/// Decodes a message of any kind, and checks it.
+///
+/// # Panics
+/// It is read differently after it was written again.
+pub fn read_peer_message(message: &[u8]) {
+    decode::<Hello>(Kind::Hello, message);
+    decode::<Welcome>(Kind::Welcome, message);
+    decode::<Answer>(Kind::PeerAnswer, message);
+    let check = RequestCheck { sender: NodeId(3000), own_term: 1 };
+    match decode(Kind::PeerRequest, message) {
+        Some(Request::Append { vote, prev, committed, entries }) => {
+            drop(append_request(vote, prev, committed, &entries).map(|request| check.append(&request)));
+        }
+        Some(Request::Vote { vote, last }) => _ = check.vote(&VoteRequest::new(vote.into(), last.map(Into::into))),
+        Some(Request::Snapshot { vote, meta, offset, data, done }) => {
+            _ = check.snapshot(&snapshot_request(vote, meta, offset, &data, done));
+        }
+        Some(Request::Announce(announced)) => drop((announced.announcement(), announced.taken())),
+        None => {}
+    }
+}
+
+fn decode<T: Serialize + DeserializeOwned + PartialEq>(kind: Kind, message: &[u8]) -> Option<T> {
+    let value: T = codec::decode(kind, message).ok()?;
+    let again = codec::encode(kind, &value).and_then(|bytes| codec::decode::<T>(kind, &bytes));
+    assert!(again.is_ok_and(|again| again == value), "a message of kind {kind:?} has changed");
+    Some(value)
+}
