@@ -20,6 +20,8 @@ pub(super) enum Implausible {
     Vote,
     #[error("its entries are not consecutive, or are from a later epoch than their leader")]
     Entries,
+    #[error("no controller answers this request in that way")]
+    Answer,
 }
 
 /// The sender of a request, and the term of the controller that received it.
@@ -58,13 +60,27 @@ impl RequestCheck {
     }
 }
 
-/// Checks the term in an answer, because the controller that has asked adopts it.
+/// Checks an answer, because the controller that has asked adopts its term, and relies on what it says about the log.
 pub(super) fn check_answer(request: &Request, answer: &Answer) -> Result<(), Implausible> {
-    match (request, answer) {
-        (
-            Request::Append { vote: own, .. } | Request::Vote { vote: own, .. } | Request::Snapshot { vote: own, .. },
-            Answer::Append(AppendAnswer::HigherVote(vote)) | Answer::Vote { vote, .. } | Answer::Snapshot { vote },
-        ) => check_term(Vote::from(*own).leader_id.term, Vote::from(*vote).leader_id.term),
+    let (Request::Append { vote: own, .. } | Request::Vote { vote: own, .. } | Request::Snapshot { vote: own, .. }) =
+        request
+    else {
+        return Ok(());
+    };
+    let own = Vote::from(*own);
+    match answer {
+        // A follower takes all entries of a request or none. Only the leader's own side reports a part (`network.rs`).
+        Answer::Append(AppendAnswer::PartialSuccess(_)) => Err(Implausible::Answer),
+        Answer::Append(AppendAnswer::Conflict) if matches!(request, Request::Append { prev: None, .. }) => {
+            Err(Implausible::Answer)
+        }
+        Answer::Append(AppendAnswer::HigherVote(vote)) if Vote::from(*vote) <= own => Err(Implausible::Answer),
+        Answer::Append(AppendAnswer::HigherVote(vote)) | Answer::Vote { vote, .. } | Answer::Snapshot { vote } => {
+            let vote = Vote::from(*vote);
+            check_term(own.leader_id.term, vote.leader_id.term)?;
+            // A committed vote names the leader.
+            (!vote.committed || vote.leader_id.voted_for.is_some()).then_some(()).ok_or(Implausible::Answer)
+        }
         _ => Ok(()),
     }
 }
@@ -114,11 +130,8 @@ mod tests {
             let mut results = vec![CHECK.vote(&candidate), CHECK.append(&append), CHECK.snapshot(&snapshot)];
 
             let (asked, vote) = (Request::vote(&VoteRequest::new(vote(5, 3000, false), None)), (&leader).into());
-            let answers = [
-                Answer::Append(AppendAnswer::HigherVote(vote)),
-                Answer::Vote { vote, granted: false, last: None },
-                Answer::Snapshot { vote },
-            ];
+            let mut answers = vec![Answer::Vote { vote, granted: false, last: None }, Answer::Snapshot { vote }];
+            answers.extend((term > 5).then_some(Answer::Append(AppendAnswer::HigherVote(vote))));
             results.extend(answers.iter().map(|answer| check_answer(&asked, answer)));
             assert!(results.iter().all(|result| result.is_ok() == is_accepted), "{term}: {results:?}");
         }

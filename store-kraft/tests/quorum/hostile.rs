@@ -5,19 +5,19 @@ use metadata_core::id::NodeId;
 use metadata_core::log::MetadataLog as _;
 use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::KraftLog;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::quorum::*;
 
 /// A message in its envelope.
-fn framed(message: &[u8]) -> Vec<u8> {
+pub(crate) fn framed(message: &[u8]) -> Vec<u8> {
     let length = (message.len() as u32).to_be_bytes();
     let crc = crc32c::crc32c_append(crc32c::crc32c(&length), message).to_be_bytes();
     [&length[..], &crc, message].concat()
 }
 
-async fn read_message(stream: &mut TcpStream) -> Option<Vec<u8>> {
+pub(crate) async fn read_message(stream: &mut (impl AsyncRead + Unpin)) -> Option<Vec<u8>> {
     let mut header = [0; 8];
     stream.read_exact(&mut header).await.ok()?;
     let mut message = vec![0; u32::from_be_bytes(header[..4].try_into().unwrap()) as usize];

@@ -13,3 +13,4 @@ mod proxy;
 mod quorum;
 #[cfg(feature = "tls")]
 mod tls;
+mod wrong_messages;

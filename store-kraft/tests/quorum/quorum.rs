@@ -157,6 +157,11 @@ impl Quorum {
         self.each_way_of(id, Route::repair);
     }
 
+    /// The route on which `from` sends its requests to `to`, and gets the answers.
+    pub(crate) fn route(&self, from: NodeId, to: NodeId) -> &Route {
+        &self.ways[&(from, to)]
+    }
+
     fn each_way_of(&self, id: NodeId, act: impl Fn(&Route)) {
         self.ways.iter().filter(|((from, to), _)| *from == id || *to == id).for_each(|(_, way)| act(way));
     }
