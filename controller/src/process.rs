@@ -126,11 +126,14 @@ pub(crate) fn not_opened(error: Error, path: &Path, of_several: bool) -> Failure
         return Failure::from(error).while_doing("the controller can't start").next(step);
     }
     let path = path.display();
+    let what_is_sound = format!("`zk2kraft dump-log {path}` shows what is sound (for a snapshot, give it the file)");
     let step = match error.kind() {
         // The error says how to rebuild one of several controllers. A copy of its directory must not take part again.
-        ErrorKind::Corrupt if of_several => format!("`zk2kraft dump-log {path}` shows what is sound"),
+        ErrorKind::Corrupt if of_several => what_is_sound,
         ErrorKind::Corrupt => {
-            format!("`zk2kraft dump-log {path}` shows what is sound; go on with the newest sound copy")
+            format!(
+                "{what_is_sound}; go on with the newest sound copy, or without one as docs/cli/rollback.md says for lost directories"
+            )
         }
         _ => "check --data-dir".to_owned(),
     };

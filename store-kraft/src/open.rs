@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use metadata_core::error::{Error, ErrorKind, Outcome, Result};
-use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset, Position};
+use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::LeaderAndEpoch;
 use tokio::net::TcpListener;
@@ -20,12 +20,13 @@ use crate::format;
 use crate::health::Health;
 use crate::kraft_log::{Ending, KraftLog};
 use crate::log::damage::LogError;
+use crate::log::layout::SnapshotId;
 use crate::log::layout::{Layout, partition_metadata};
 use crate::log::lock::DirectoryLock;
 use crate::log::properties::random_directory_id;
 use crate::log::quorum_state::QuorumState;
 use crate::log::read::{batch_ending_at, replay};
-use crate::log::snapshot::{SnapshotReader, list_snapshots, remove_unfinished};
+use crate::log::snapshot::{SnapshotReader, list_snapshots, remove_unfinished, write_snapshot};
 use crate::log::writer::{Kept, LogWriter, Segments};
 use crate::log::{Damage, MetaProperties};
 use crate::options::{KraftLogOptions, PeerOptions, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
@@ -61,6 +62,8 @@ pub struct Recovery {
     pub torn_raft_log: Option<Damage>,
     /// The end of the Kafka log was torn. It was cut and rewritten from Raft's log.
     pub torn_kafka_log: Option<Damage>,
+    /// What was wrong with the newest snapshot, if it was written again from the log.
+    pub rebuilt_snapshot: Option<String>,
     /// How many bytes of the Kafka log were cut, torn or not, and rewritten from Raft's log.
     pub rewritten_bytes: u64,
     /// The end (exclusive) of the image from which the log was replayed, instead of from its start.
@@ -197,6 +200,9 @@ fn find(disk: &Disk, options: &KraftLogOptions) -> Result<RecoveredDirectory> {
             tracing::warn!(bytes = cut.bytes, "the Kafka log was torn and is written again from Raft's log: {torn}");
         }
         recovery.torn_kafka_log = cut.torn;
+    }
+    if let Some(snapshot) = &sidecar.snapshot {
+        recovery.rebuilt_snapshot = rebuild_if_damaged(disk, &layout, &log, snapshot.id())?;
     }
     let cache = open_cache(options, &layout, &lock, &mut recovery);
     let images = images(&layout, &sidecar, &log, cache.as_deref(), &mut recovery).inspect_err(|_| {
@@ -338,14 +344,9 @@ fn images(
 ) -> Result<Images> {
     let before = sidecar.staged.as_ref().map(|staged| Offset(staged.before.position.end_offset));
     let latest = before.unwrap_or(log.end());
-    let base = match (cached(log, cache, latest, recovery), newest_snapshot(layout, log, latest)?) {
-        (Some(image), Some((_, snapshot))) => {
-            // Brokers and other controllers get this file, and would fail on it while this controller seems healthy.
-            snapshot.verify()?;
-            image
-        }
-        (None, Some((position, snapshot))) => snapshot.load(position)?,
-        (image, None) => image.unwrap_or_else(MetadataImage::empty),
+    let base = match cached(log, cache, latest, recovery) {
+        Some(image) => image,
+        None => from_snapshot(layout, log, latest)?,
     };
     recovery.replayed_from = base.position().end_offset;
     let mut at_begin = base.clone();
@@ -376,16 +377,38 @@ fn cached(
     }
 }
 
-/// The newest snapshot that does not end after `latest` (exclusive end); `None` if the log is complete without one.
-fn newest_snapshot(layout: &Layout, log: &LogWriter, latest: Offset) -> Result<Option<(Position, SnapshotReader)>> {
+/// Writes a snapshot again from the log if its file is damaged or missing, and returns what was wrong. The cache would be enough
+/// to start, but brokers and other controllers get this file, and would fail on it while this controller seems healthy.
+fn rebuild_if_damaged(disk: &Disk, layout: &Layout, log: &LogWriter, id: SnapshotId) -> Result<Option<String>> {
+    // That of an empty log has no content.
+    if id.end_offset == Offset::ZERO {
+        return Ok(None);
+    }
+    let dir = layout.partition();
+    let Err(damage) = SnapshotReader::open(&dir.join(id.file_name())).and_then(SnapshotReader::verify) else {
+        return Ok(None);
+    };
+    // If the log does not reach back to anything earlier, the damage is what the operator needs to know.
+    let Ok(earlier) = from_snapshot(layout, log, id.end_offset.plus(-1)) else { return Err(damage.into()) };
+    let image = replay(log.segments(), &dir, earlier, id.end_offset, |_| {})?;
+    if image.position() != id.position() {
+        return Err(damage.into());
+    }
+    write_snapshot(disk, &dir, &image).map_err(unavailable)?;
+    tracing::warn!("a snapshot was written again from the log; check the disk: {damage}");
+    Ok(Some(damage.to_string()))
+}
+
+fn from_snapshot(layout: &Layout, log: &LogWriter, latest: Offset) -> Result<MetadataImage> {
     let dir = layout.partition();
     let usable = |end: Offset| end >= log.start() && end <= latest;
     let newest = list_snapshots(&dir)?.into_iter().rev().find(|id| usable(id.end_offset));
     if let Some(id) = newest {
-        return Ok(Some((id.position(), SnapshotReader::open(&dir.join(id.file_name()))?)));
+        let reader = SnapshotReader::open(&dir.join(id.file_name()))?;
+        return Ok(reader.load(id.position())?);
     }
     if log.start() == Offset::ZERO {
-        return Ok(None);
+        return Ok(MetadataImage::empty());
     }
     let reason = format!("the log starts here, and there is no snapshot to begin with up to offset {latest}");
     Err(LogError::from(Damage { file: dir, position: 0, offset: Some(log.start()), reason }).into())

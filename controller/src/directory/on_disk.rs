@@ -162,7 +162,7 @@ fn newest_snapshot(dir: &Path, at: Option<Offset>) -> Result<MetadataImage, Fail
             DumpItem::Damage(damage) => {
                 return Err(Failure::damaged(format!("the snapshot {} can't be read", path.display()))
                     .because(&damage)
-                    .next("restore the data directory from a backup"));
+                    .next("start the controller: it writes the snapshot again if its log reaches back far enough"));
             }
         };
         for record in &batch.records {

@@ -35,9 +35,7 @@ impl std::error::Error for Damage {}
 
 impl From<Damage> for Error {
     fn from(damage: Damage) -> Self {
-        let message = format!(
-            "{damage}; restore the data directory from a backup, or remove it and fill this node again from the others"
-        );
+        let message = format!("{damage}; restore the data directory from a backup");
         Self::not_applied(ErrorKind::Corrupt, message).with_source(damage)
     }
 }

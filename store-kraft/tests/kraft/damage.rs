@@ -264,19 +264,20 @@ async fn a_cache_that_is_gone_or_garbled_changes_nothing() {
     }
 }
 
-/// The image in the cache would be enough to start. But brokers and other controllers get the snapshot, and would fail on it.
 #[tokio::test]
-async fn a_damaged_snapshot_is_refused_by_name_with_and_without_a_cache() {
+async fn a_damaged_snapshot_is_written_again_from_the_log_with_and_without_a_cache() {
     let whole = stopped().await;
     let log = open(whole.path()).await;
     log.snapshot().await.unwrap();
+    let image = log.image();
     log.shutdown().await.unwrap();
-    type Harm = fn(&mut Vec<u8>);
-    let harms: [(&str, Harm); 4] = [
-        ("a flipped bit", |bytes| bytes[200] ^= 1),
-        ("cut within a batch", |bytes| bytes.truncate(200)),
-        ("cut before the footer", |bytes| bytes.truncate(bytes.len() - 75)),
-        ("empty", Vec::clear),
+    type Harm = fn(Vec<u8>) -> Option<Vec<u8>>;
+    let harms: [(&str, Harm); 5] = [
+        ("a flipped bit", |bytes| Some([&bytes[..200], &[bytes[200] ^ 1], &bytes[201..]].concat())),
+        ("cut within a batch", |bytes| Some(bytes[..200].to_vec())),
+        ("cut before the footer", |bytes| Some(bytes[..bytes.len() - 75].to_vec())),
+        ("empty", |_| Some(Vec::new())),
+        ("missing", |_| None),
     ];
     for (name, harm) in harms {
         for has_cache in [false, true] {
@@ -286,11 +287,14 @@ async fn a_damaged_snapshot_is_refused_by_name_with_and_without_a_cache() {
                 fs::remove_dir_all(dir.path().join("cache")).unwrap();
             }
             let snapshot = files(&dir.path().join("__cluster_metadata-0"), "checkpoint").pop().unwrap();
-            let mut bytes = fs::read(&snapshot).unwrap();
-            harm(&mut bytes);
-            fs::write(&snapshot, bytes).unwrap();
-            let error = refused(dir.path()).await.to_string();
-            assert!(error.contains(snapshot.file_name().unwrap().to_str().unwrap()), "{name}: {error}");
+            let sound = fs::read(&snapshot).unwrap();
+            harm(sound.clone())
+                .map_or_else(|| fs::remove_file(&snapshot), |bytes| fs::write(&snapshot, bytes))
+                .unwrap();
+            let log = open(dir.path()).await;
+            assert!(log.recovery().rebuilt_snapshot.is_some() && log.image().same_metadata(&image), "{name}");
+            assert!(fs::read(&snapshot).unwrap() == sound, "{name}: a broker may have fetched a part of the old file");
+            log.shutdown().await.unwrap();
         }
     }
 }

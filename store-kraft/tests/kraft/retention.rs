@@ -223,3 +223,27 @@ async fn wait_for(bytes: &impl Fn() -> u64, reached: impl Fn(u64) -> bool) -> u6
 
 /// One minute in total.
 const WAIT_TRIES: usize = 6_000;
+
+#[tokio::test]
+async fn a_damaged_snapshot_that_the_log_cannot_replace_is_refused_by_name() {
+    let dir = formatted();
+    let with_cache = || {
+        let mut options = small(dir.path());
+        options.cache = true;
+        options
+    };
+    let log = KraftLog::open(with_cache()).await.unwrap();
+    let epoch = epoch(&log).await;
+    for _ in 0..2 {
+        append_mebibytes(&log, epoch, 9).await;
+        log.snapshot().await.unwrap();
+    }
+    log.shutdown().await.unwrap();
+    let files = std::fs::read_dir(dir.path().join("__cluster_metadata-0")).unwrap().map(|it| it.unwrap().path());
+    for snapshot in files.filter(|path| path.extension().is_some_and(|it| it == "checkpoint")) {
+        std::fs::write(snapshot, b"damaged").unwrap();
+    }
+    let error = KraftLog::open(with_cache()).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Corrupt);
+    assert!(error.to_string().contains(".checkpoint is damaged"), "{error}");
+}
