@@ -21,6 +21,9 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(30);
 /// A broker that takes longer than this to receive a request gives up its turn, so that others need not wait.
 const TURN_MAX: Duration = Duration::from_secs(5);
 
+/// The largest of the other responses has all settings of a broker, in about 100 KiB.
+const SMALL_RESPONSE_BYTES_MAX: usize = 2 << 20;
+
 pub(super) struct Link {
     stream: Box<dyn Stream>,
     correlation_id: i32,
@@ -86,7 +89,7 @@ impl Link {
             for _ in 0..count {
                 let correlation_id =
                     first.wrapping_add(i32::try_from(answers.len()).unwrap_or(i32::MAX)).wrapping_add(1);
-                answers.push(answered::<R>(self.read(bytes_max).await?, version, correlation_id)?);
+                answers.push(answered::<R>(self.read(limit_for::<R>(bytes_max)).await?, version, correlation_id)?);
             }
             Ok(answers)
         };
@@ -131,7 +134,7 @@ impl Link {
                 }
             };
             self.unless_refused(written).await?;
-            Ok(answered::<R>(self.read(bytes_max).await?, version, self.correlation_id)?)
+            Ok(answered::<R>(self.read(limit_for::<R>(bytes_max)).await?, version, self.correlation_id)?)
         };
         in_time::<R, _>(patience, asked).await
     }
@@ -152,6 +155,15 @@ impl Link {
         let mut bytes = vec![0; length];
         self.stream.read_exact(&mut bytes).await?;
         Ok(bytes.into())
+    }
+}
+
+/// Only responses with an entry for each partition may be large. Decoding takes up to twenty times their size.
+fn limit_for<R: Request>(bytes_max: usize) -> usize {
+    use ApiKey::{Fetch, LeaderAndIsr, Metadata, OffsetForLeaderEpoch, StopReplica};
+    match ApiKey::try_from(R::KEY) {
+        Ok(Fetch | LeaderAndIsr | Metadata | OffsetForLeaderEpoch | StopReplica) => bytes_max,
+        _ => bytes_max.min(SMALL_RESPONSE_BYTES_MAX),
     }
 }
 
@@ -199,6 +211,7 @@ fn answered<R: Request>(mut bytes: Bytes, version: i16, correlation_id: i32) -> 
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::messages::DescribeConfigsRequest;
     use kafka_protocol::messages::MetadataRequest;
     use kafka_protocol::messages::MetadataResponse;
     use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
@@ -233,5 +246,18 @@ mod tests {
         let claim = [&whole[..9], &[0xff, 0xff, 0xff, 0xff, 0x0f]].concat();
         let refused = answered::<MetadataRequest>(claim.into(), VERSION, 7).unwrap_err();
         assert!(refused.starts_with("its response can't be read"), "{refused}");
+    }
+
+    #[tokio::test]
+    async fn only_a_response_about_partitions_may_be_large() {
+        let announcing = || {
+            let length = u32::try_from(SMALL_RESPONSE_BYTES_MAX + 1).unwrap().to_be_bytes();
+            Link::new(Box::new(tokio::io::join(io::Cursor::new(length), tokio::io::sink())))
+        };
+        let is_too_large = |trouble: Trouble| trouble.to_string().contains("larger than any valid one");
+        let settings = DescribeConfigsRequest::default();
+        assert!(is_too_large(announcing().ask(&settings, 1, NodeId(1), usize::MAX).await.unwrap_err()));
+        let topics = MetadataRequest::default();
+        assert!(!is_too_large(announcing().ask(&topics, VERSION, NodeId(1), usize::MAX).await.unwrap_err()));
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use broker_service::channel::{ChannelSecurity, ask_broker};
+use broker_service::channel::{BrokerConnection, ChannelSecurity};
 use kafka_config::{Properties, Voters};
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use metadata_core::id::{NodeId, Offset};
@@ -163,7 +163,11 @@ async fn ask(image: &MetadataImage, security: &ChannelSecurity) -> Result<Metada
     let brokers = image.cluster().brokers().filter(|(_, broker)| !broker.fenced);
     let endpoints: Vec<Endpoint> = brokers.flat_map(|(_, broker)| broker.endpoints.values().cloned()).collect();
     for endpoint in &endpoints {
-        match ask_broker(endpoint, security, NodeId::NONE, &request, METADATA_VERSION).await {
+        let asked = async {
+            let connection = BrokerConnection::open(endpoint, security, NodeId::NONE).await?;
+            connection.with_large_responses().ask(&request, METADATA_VERSION).await
+        };
+        match asked.await {
             Ok(answer) => return Ok(answer),
             Err(why) => reason = why,
         }
