@@ -44,35 +44,46 @@ impl AddressLimits {
         self.per_ip.as_deref().is_none_or(|count| count.parse() != Ok(0))
     }
 
-    /// The names or addresses that have their own limit, and whether each may connect.
-    pub fn hosts(&self) -> BTreeMap<&str, bool> {
+    /// The names or addresses that have their own limit, each with that limit.
+    pub fn hosts(&self) -> BTreeMap<&str, u32> {
         self.entries().flatten().collect()
     }
 
-    fn entries(&self) -> impl Iterator<Item = Option<(&str, bool)>> {
+    fn entries(&self) -> impl Iterator<Item = Option<(&str, u32)>> {
         let entries = self.overrides.iter().flat_map(|text| text.split(',')).filter(|it| !it.trim().is_empty());
         // An IPv6 address has colons too.
         entries.map(|entry| {
             let (host, count) = entry.rsplit_once(':')?;
-            Some((host.trim(), count.trim().parse::<i32>().ok()? > 0))
+            Some((host.trim(), count.trim().parse::<i32>().ok()?.try_into().unwrap_or(0)))
         })
     }
 
-    /// Whether a host may connect by these limits, but not by `other`. Hosts are compared as they are written.
-    pub fn admits_more_than(&self, other: &Self) -> bool {
-        let (ours, theirs) = (self.hosts(), other.hosts());
-        let differs = |host: &&str| {
-            ours.get(host).copied().unwrap_or(self.admits_others())
-                && !theirs.get(host).copied().unwrap_or(other.admits_others())
-        };
-        (self.admits_others() && !other.admits_others()) || ours.keys().chain(theirs.keys()).any(differs)
+    /// The most connections that any address may have.
+    pub fn highest(&self) -> u32 {
+        let by_default = self.per_ip.as_deref().and_then(|count| count.parse().ok()).unwrap_or(u32::MAX);
+        self.hosts().into_values().fold(by_default, u32::max)
     }
 
-    /// The lines that give the controllers these limits.
-    pub fn lines_for_controllers(&self) -> Vec<String> {
-        let per_ip = (!self.admits_others()).then(|| format!("{BROKERS_PREFIX}{PER_IP}=0"));
-        let overrides = self.overrides.as_ref().map(|text| format!("{BROKERS_PREFIX}{PER_IP_OVERRIDES}={text}"));
-        per_ip.into_iter().chain(overrides).collect()
+    /// Hosts are compared as they are written.
+    fn admits(&self, host: &str) -> bool {
+        self.hosts().get(host).map_or(self.admits_others(), |limit| *limit > 0)
+    }
+
+    /// The lines that the controllers' file needs, which has these limits, to keep out the hosts of a broker too; none if it does so
+    /// already. They include what the file has, because brokers may have different lists.
+    pub fn lines_to_follow(&self, broker: &Self) -> Vec<String> {
+        let admits_others = self.admits_others() && broker.admits_others();
+        let mut hosts = broker.hosts();
+        hosts.extend(self.hosts());
+        let is_admitted = |host: &str| self.admits(host) && broker.admits(host);
+        if admits_others == self.admits_others() && hosts.keys().all(|host| is_admitted(host) == self.admits(host)) {
+            return Vec::new();
+        }
+        let exceptions = hosts.into_iter().filter(|(host, _)| is_admitted(host) != admits_others);
+        let entries: Vec<_> =
+            exceptions.map(|(host, limit)| format!("{host}:{}", if admits_others { 0 } else { limit })).collect();
+        let per_ip = (!admits_others).then(|| format!("{BROKERS_PREFIX}{PER_IP}=0"));
+        per_ip.into_iter().chain([format!("{BROKERS_PREFIX}{PER_IP_OVERRIDES}={}", entries.join(","))]).collect()
     }
 }
 
@@ -88,19 +99,28 @@ mod tests {
 
     #[test]
     fn only_a_limit_of_zero_keeps_a_host_out() {
-        for (ours, theirs, admits_more) in [
-            (("", ""), ("10", "a:5"), false),
-            (("", ""), ("10", "a:5, ::1:0"), true),
-            (("", "::1:0"), ("10", "a:5, ::1:0"), false),
-            (("", "a:9"), ("0", "a:5"), true),
-            (("0", "a:9"), ("0", "a:5,b:5"), false),
-            (("0", "a:9,c:9"), ("0", "a:5,b:5"), true),
-            (("0", "a:9"), ("", "b:0"), false),
+        // What the controllers have, what a broker has, and the values that the controllers need then.
+        for (ours, theirs, expected) in [
+            (("", ""), ("10", "a:5"), &[][..]),
+            (("", ""), ("10", "a:5, ::1:0"), &["::1:0"]),
+            (("", "::1:0"), ("10", "a:5, ::1:0"), &[]),
+            (("", "a:0"), ("", "b:0"), &["a:0,b:0"]),
+            (("", "b:0"), ("0", "a:5,b:5"), &["0", "a:5"]),
+            (("0", "a:9"), ("0", "a:5,b:5"), &[]),
+            (("0", "a:9,c:9"), ("0", "a:5,b:5"), &["0", "a:9"]),
+            (("0", "a:9"), ("", "b:0"), &[]),
         ] {
-            assert_eq!(limits(ours).admits_more_than(&limits(theirs)), admits_more, "{ours:?}, {theirs:?}");
-            let advised = Properties::parse(&limits(theirs).lines_for_controllers().join("\n")).unwrap();
-            let advised = AddressLimits::read(BROKERS_PREFIX, |key| advised.get(key));
-            assert!(advised.are_valid() && !advised.admits_more_than(&limits(theirs)), "{theirs:?}");
+            let lines = Properties::parse(&limits(ours).lines_to_follow(&limits(theirs)).join("\n")).unwrap();
+            assert!(
+                lines.iter().map(|(_, value)| value).eq(expected.iter().copied()),
+                "{ours:?}, {theirs:?}: {}",
+                lines.text()
+            );
+            let followed = AddressLimits::read(BROKERS_PREFIX, |key| lines.get(key)).or(&limits(ours));
+            assert!(
+                followed.are_valid() && followed.lines_to_follow(&limits(theirs)).is_empty(),
+                "{ours:?}, {theirs:?}"
+            );
         }
         for invalid in [("none", ""), ("", "a"), ("", "a:0;b")] {
             assert!(!limits(invalid).are_valid(), "{invalid:?}");

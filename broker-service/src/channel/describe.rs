@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kafka_config::SecurityProtocol;
+use kafka_config::address_limits::AddressLimits;
 use kafka_config::cluster_settings::{ClusterSettings, Origin};
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -65,6 +66,8 @@ fn described(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, Object
         synonyms.chain([(&config.name, &config.value, config.config_source)])
     });
     let set = reported.filter_map(|(name, value, source)| Some((name.as_str(), value.as_deref(), origin(source)?)));
+    let in_file = |key: &str| set.clone().find(|(name, _, origin)| *name == key && *origin == Origin::Static)?.1;
+    settings.static_address_limits = AddressLimits::read("", in_file);
     settings.cluster = ClusterSettings::of_broker(set);
     Ok(settings)
 }

@@ -23,6 +23,7 @@
 //! create there |
 //! | a limit of 0 connections for some hosts, and the controllers admit them | such a host reaches the cluster through a
 //! controller |
+//! | a low `max.connections.per.ip` | clients of a controller use up the connections that it needs itself |
 //! | `confluent.tier.enable` | messages of its topics are in an object store, where Apache Kafka can't read them |
 //!
 //! The settings that the controllers must simply share with the brokers are in [`kafka_config::cluster_settings`].
@@ -59,6 +60,9 @@ const SET_ACL: &str = "zookeeper.set.acl";
 const TIERED: &str = "confluent.tier.enable";
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 
+/// Enough for three listeners with 1,000 connections each, which is the default, and for the controller itself.
+const RELAYED_CONNECTIONS_MAX: u32 = 4_000;
+
 const MIGRATION_MODE: &str =
     "leave out --one-restart, and restart each broker into migration mode first: see docs/migration-mode.md";
 
@@ -94,6 +98,8 @@ pub struct BrokerSettings {
     effective: BTreeMap<String, String>,
     /// The settings that controllers must share with the brokers.
     pub cluster: ClusterSettings,
+    /// The limits for single addresses in the broker's file. Dynamic ones reach the controllers through the log.
+    pub(super) static_address_limits: AddressLimits,
 }
 
 impl BrokerSettings {
@@ -109,8 +115,9 @@ impl BrokerSettings {
         };
         let given: Vec<_> = all.into_iter().map(|(key, value)| (key, value.trim())).collect();
         let kept = given.iter().copied().filter(|(key, value)| matters(key) && !value.is_empty());
-        let effective = kept.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        Self { effective, cluster: ClusterSettings::of_file(given) }
+        let effective: BTreeMap<_, _> = kept.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let static_address_limits = AddressLimits::read("", |key| effective.get(key).map(String::as_str));
+        Self { effective, cluster: ClusterSettings::of_file(given), static_address_limits }
     }
 
     fn get(&self, key: &str) -> Option<&str> {
@@ -214,6 +221,8 @@ pub enum Unfit {
     ZnodesOpen,
     /// It refuses connections from hosts that the controllers would serve.
     HostsAdmitted,
+    /// It allows a controller's address fewer connections than that may relay.
+    FewConnections,
     /// It moves messages to where Apache Kafka can't read them.
     TieredStorage,
 }
@@ -246,7 +255,7 @@ impl fmt::Display for Objection {
 type Rule = fn(&BrokerSettings, &ControllerSettings) -> Option<(String, String)>;
 
 /// A rule for each row.
-const TABLE: [(Unfit, Rule); 12] = [
+const TABLE: [(Unfit, Rule); 13] = [
     (Unfit::ProtocolTooOld, protocol_too_old),
     (Unfit::ControlPlaneListener, control_plane_listener),
     (Unfit::OtherListener, other_listener),
@@ -258,6 +267,7 @@ const TABLE: [(Unfit, Rule); 12] = [
     (Unfit::AuthorizerUnknown, authorizer_unknown),
     (Unfit::ZnodesOpen, znodes_open),
     (Unfit::HostsAdmitted, hosts_admitted),
+    (Unfit::FewConnections, few_connections),
     (Unfit::TieredStorage, tiered_storage),
 ];
 
@@ -439,11 +449,35 @@ fn znodes_open(broker: &BrokerSettings, controllers: &ControllerSettings) -> Opt
 }
 
 fn hosts_admitted(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
-    let theirs = AddressLimits::read("", |key| broker.get(key));
-    AddressLimits::read(BROKERS_PREFIX, |key| controllers.file.get(key)).admits_more_than(&theirs).then(|| {
+    let ours = AddressLimits::read(BROKERS_PREFIX, |key| controllers.file.get(key));
+    let lines = ours.lines_to_follow(&broker.static_address_limits);
+    (!lines.is_empty()).then(|| {
         let cause =
             format!("a limit of 0 in {PER_IP} or its overrides keeps hosts out, but the controllers would serve them");
-        (cause, format!("set {} in the controllers' configuration file", theirs.lines_for_controllers().join(" and ")))
+        let mut remedy = format!("set {} in the controllers' configuration file", lines.join(" and "));
+        if !broker.static_address_limits.admits_others() {
+            remedy.push_str(
+                ", and protect their own listener with a login or a firewall, because the list does not apply there",
+            );
+        }
+        (cause, remedy)
+    })
+}
+
+/// The controllers' addresses are not known here, so any host with such a limit is taken for one of them.
+fn few_connections(broker: &BrokerSettings, _: &ControllerSettings) -> Option<(String, String)> {
+    let highest = AddressLimits::read("", |key| broker.get(key)).highest();
+    (highest < RELAYED_CONNECTIONS_MAX).then(|| {
+        let cause = format!(
+            "no address may have more than {highest} connections ({PER_IP}), but all clients of a controller count for its \
+             address, so that they could use up the connections that the controller needs itself"
+        );
+        let remedy = format!(
+            "give each controller's address a limit of {RELAYED_CONNECTIONS_MAX}, without a restart: `kafka-configs.sh \
+             --bootstrap-server BROKER --alter --entity-type brokers --entity-default --add-config \
+             '{PER_IP_OVERRIDES}=[ADDRESS:{RELAYED_CONNECTIONS_MAX},..]'`. The list replaces that in the brokers' files, so repeat its entries"
+        );
+        (cause, remedy)
     })
 }
 
@@ -622,7 +656,8 @@ mod tests {
             ("PLAINTEXT", &[(SET_ACL, "TRUE")], &plain, &[(Unfit::ZnodesOpen, "set zookeeper.set.acl=true")]),
             ("PLAINTEXT", &[(SET_ACL, "true")], &guarded, &[]),
             ("PLAINTEXT", &[(SET_ACL, "false")], &plain, &[]),
-            ("PLAINTEXT", &[(PER_IP, "50"), (PER_IP_OVERRIDES, "a:9")], &plain, &[]),
+            ("PLAINTEXT", &[(PER_IP, "50"), (PER_IP_OVERRIDES, "a:9")], &plain, &[(Unfit::FewConnections, "than 50")]),
+            ("PLAINTEXT", &[(PER_IP, "50"), (PER_IP_OVERRIDES, "a:4000")], &plain, &[]),
             ("PLAINTEXT", &[(PER_IP_OVERRIDES, "a:0")], &plain, &[(Unfit::HostsAdmitted, "ip.overrides=a:0")]),
             ("PLAINTEXT", &[(PER_IP_OVERRIDES, "a:0")], &banning, &[]),
             ("PLAINTEXT", &[(TIERED, "True")], &plain, &[(Unfit::TieredStorage, "object store")]),

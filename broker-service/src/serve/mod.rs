@@ -472,8 +472,8 @@ impl Service for BrokerService {
         self.admin.allows(caller, &Action::on_cluster(Operation::ClusterAction))
     }
 
-    async fn bans(&self, address: IpAddr) -> bool {
-        self.banned_hosts.contains(&self.log.image(), address).await
+    async fn bans(&self, address: IpAddr, is_among_brokers: bool) -> bool {
+        self.banned_hosts.contains(&self.log.image(), address, is_among_brokers).await
     }
 }
 

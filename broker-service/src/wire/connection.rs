@@ -47,10 +47,9 @@ pub trait Service: Send + Sync + 'static {
     /// full, and their requests don't wait for those of others. It is asked before each request, so it must be cheap.
     fn has_cluster_action(&self, caller: &Caller) -> bool;
 
-    /// Whether the brokers refuse connections from this address. It is asked before a connection's first request that a client
-    /// would send to a broker, and the connection is then closed. Logins and the requests of brokers are not affected, because a
-    /// broker's limits may keep out its own address. By default no address is banned.
-    async fn bans(&self, _address: IpAddr) -> bool {
+    /// Whether a connection from this address is closed at once, because the brokers refuse it too. `is_among_brokers` is true at a
+    /// listener that stands in for one of theirs. By default no address is banned.
+    async fn bans(&self, _address: IpAddr, _is_among_brokers: bool) -> bool {
         false
     }
 }
@@ -68,15 +67,7 @@ pub(super) struct Exchange<'a, S> {
     pub(super) slot: &'a Slot,
     pub(super) lanes: &'a Lanes,
     pub(super) service: &'a dyn Service,
-    pub(super) access: Access,
-}
-
-/// What is known about a connection's right to send requests.
-#[derive(Debug, Default)]
-pub(super) struct Access {
-    /// As at a broker, a later ban does not affect a connection that exists.
-    is_address_admitted: bool,
-    /// When the Kerberos ticket that it has logged in with is no longer accepted.
+    /// When the Kerberos ticket that the client has logged in with is no longer accepted.
     pub(super) ticket_end: Option<SystemTime>,
 }
 
@@ -109,12 +100,19 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
         let start = FrameStart::read(&mut self.stream, self.idle_max).await.map_err(|error| error.to_string())?;
         let Some(start) = start else { return Ok(None) };
         let (length, asker) = (start.length, asked_by(&start.key));
-        self.check_access(asker).await?;
         let standing =
             caller.map_or(Standing::Stranger, |it| Standing::of_user(self.service.has_cluster_action(it), asker));
         self.slot.note_request();
         if standing.has_cluster_action() && matches!(asker, Some(Asker::Brokers | Asker::BrokersForClients)) {
             self.slot.protect();
+            // Otherwise an outage of the KDC would end a broker's heartbeats, which it does not with Kafka's controllers.
+            self.ticket_end = None;
+        }
+        // A broker with `connections.max.reauth.ms` would ask for a new ticket.
+        if self.ticket_end.is_some_and(|end| end <= SystemTime::now()) {
+            let reason = "its Kerberos ticket has expired";
+            tracing::warn!(target: SECURITY_LOG, address = %self.address, reason, "closed a connection");
+            return Err(reason.to_owned());
         }
         // A broker takes its permit last, because its connection may be cut in the middle of a request while others wait.
         let is_broker = standing == Standing::Broker;
@@ -123,28 +121,6 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
         let held = if is_broker { self.lanes.permit(standing, length).await } else { early };
         self.lanes.wait_for_turn(standing).await;
         Ok(Some(Frame { bytes, asker, permit: Permit { standing, _held: held } }))
-    }
-
-    async fn check_access(&mut self, asker: Option<Asker>) -> Result<(), String> {
-        // A broker with `connections.max.reauth.ms` would ask for a new ticket.
-        if self.access.ticket_end.is_some_and(|end| end <= SystemTime::now()) {
-            return Err("its Kerberos ticket has expired".to_owned());
-        }
-        if matches!(asker, None | Some(Asker::Clients | Asker::Tools)) {
-            self.check_address().await?;
-        }
-        Ok(())
-    }
-
-    /// Fails if the brokers keep the client's address out.
-    pub(super) async fn check_address(&mut self) -> Result<(), String> {
-        if !self.access.is_address_admitted && self.service.bans(self.address.ip()).await {
-            let reason = "the brokers allow its address no connection (max.connections.per.ip and its overrides)";
-            tracing::warn!(target: SECURITY_LOG, address = %self.address, reason, "refused a client");
-            return Err(reason.to_owned());
-        }
-        self.access.is_address_admitted = true;
-        Ok(())
     }
 
     /// The next request; `None` at the end of the connection.

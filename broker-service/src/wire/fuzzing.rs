@@ -11,7 +11,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use metadata_core::id::NodeId;
 use tokio::io::{join, sink};
 
-use super::connection::{Access, Exchange, converse};
+use super::connection::{Exchange, converse};
 use super::lanes::Lanes;
 use super::login::OwnLogin;
 use super::principal_rules::PrincipalRules;
@@ -81,18 +81,7 @@ fn exchange<'a>(client: &[u8], slot: &'a Slot, lanes: &'a Lanes) -> (Exchange<'a
     let (stream, idle_max) = (scripted_stream(client), ListenerLimits::default().idle_max);
     let principal = Principal::anonymous();
     let caller = Caller { address: CLIENT, principal, token_authenticated: false, client_id: String::new() };
-    (
-        Exchange {
-            stream,
-            address: CLIENT,
-            idle_max,
-            slot,
-            lanes,
-            service: &RefusingService,
-            access: Access::default(),
-        },
-        caller,
-    )
+    (Exchange { stream, address: CLIENT, idle_max, slot, lanes, service: &RefusingService, ticket_end: None }, caller)
 }
 
 /// Decodes a frame without its length.

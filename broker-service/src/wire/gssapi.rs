@@ -33,7 +33,7 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
                 exchange.answer(&heading, &Response::SaslAuthenticate(answer)).await?;
                 (heading, message) = next_message(exchange).await?;
             }
-            exchange.access.ticket_end = accepted.ticket_end();
+            exchange.ticket_end = accepted.ticket_end();
             accepted.finish(&message)
         }
         Err(why) => Err(why),

@@ -10,7 +10,7 @@ use metadata_core::foreign_text::SECURITY_LOG;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 
-use super::connection::{Access, Caller, Exchange, Service, Stream, converse};
+use super::connection::{Caller, Exchange, Service, Stream, converse};
 use super::lanes::Lanes;
 use super::login::OwnLogin;
 use super::relay::{Neighbours, answer_alone, relay};
@@ -170,8 +170,7 @@ async fn accept(mut listener: Box<dyn Listener>, service: Arc<dyn Service>, limi
                 let (service, manner, lanes) = (Arc::clone(&service), manner.clone(), Arc::clone(&lanes));
                 connections.spawn(async move {
                     let (idle_max, service) = (limits.idle_max, &*service);
-                    let access = Access::default();
-                    let exchange = Exchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service, access };
+                    let exchange = Exchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service, ticket_end: None };
                     tokio::select! {
                         ended = serve(exchange, &manner) => if let Err(reason) = ended {
                             tracing::info!(%address, reason, "closed a connection");
@@ -196,6 +195,11 @@ async fn accept(mut listener: Box<dyn Listener>, service: Arc<dyn Service>, limi
 /// Returns why the connection ended, if it did not end normally.
 async fn serve(exchange: Exchange<'_, Box<dyn Stream>>, manner: &Manner) -> Result<(), String> {
     let address = exchange.address;
+    if exchange.service.bans(address.ip(), manner.among.is_some()).await {
+        let reason = "the brokers allow its address no connection (max.connections.per.ip and its overrides)";
+        tracing::warn!(target: SECURITY_LOG, %address, "refused a connection: {reason}");
+        return Ok(());
+    }
     let caller = |principal| Caller { address, principal, token_authenticated: false, client_id: String::new() };
     #[cfg(feature = "tls")]
     if let Some(tls) = &manner.security.tls {

@@ -236,10 +236,6 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             caller.token_authenticated = false;
             return answer_alone(exchange, caller, versions, neighbours).await;
         }
-        if asker != Some(Asker::Anybody) {
-            // Consumers send Fetch too, which counts as a request of brokers up to here.
-            exchange.check_address().await?;
-        }
         if has_assumed_versions {
             // A broker that has come since may not support the version that the client has chosen.
             return Ok(());

@@ -148,18 +148,13 @@ async fn no_request_of_a_user_without_rights_reaches_the_log() {
     }
 }
 
-/// Every other request is one that a client could send to a broker, which would not have accepted the connection.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_host_that_the_brokers_ban_can_only_log_in_and_send_what_brokers_send() {
+async fn a_host_that_the_brokers_ban_gets_no_answer_to_any_request() {
     let brokers_address_limits = AddressLimits::read("", |key| (key == PER_IP_OVERRIDES).then_some("127.0.0.1:0"));
     let served = Served::start_with(AdminOptions { brokers_address_limits, ..AdminOptions::default() }).await;
-    let mut answered = Vec::new();
     for api in APIS {
         let mut client = served.client().await;
         client.raw(&golden_frames(api)[0]).await;
-        answered.extend(client.frame().await.map(|_| api.name));
+        assert!(client.is_closed().await, "{}", api.name);
     }
-    let expected = "Fetch ControlledShutdown SaslHandshake ApiVersions SaslAuthenticate AlterPartition Envelope FetchSnapshot \
-                    BrokerRegistration BrokerHeartbeat AllocateProducerIds AssignReplicasToDirs";
-    assert_eq!(answered.join(" "), expected);
 }

@@ -73,8 +73,8 @@ codes! {
     PluginNotLoaded = "PLUGIN_NOT_LOADED", Blocker;
     /// The brokers' znodes are protected, and the controllers' would not be.
     ZnodesOpen = "ZNODES_OPEN", Blocker;
-    /// The controllers would serve hosts that a broker keeps out.
-    HostsAdmitted = "HOSTS_ADMITTED", Blocker;
+    /// A broker's limits for single addresses would not hold at the controllers, or would cut them off.
+    ConnectionLimits = "CONNECTION_LIMITS", Blocker;
     /// Another migration is under way, or is done.
     MigrationUnderWay = "MIGRATION_UNDER_WAY", Blocker;
     /// A broker has replicas, but is not running.

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use controller::failure::Failure;
 use kafka_config::address_limits::PER_IP_OVERRIDES;
-use kafka_protocol::messages::{FetchRequest, ListPartitionReassignmentsRequest, MetadataRequest};
+use kafka_protocol::messages::{EnvelopeRequest, FetchRequest, ListPartitionReassignmentsRequest, MetadataRequest};
 use kafka_protocol::protocol::Request;
 
 use super::secured_cluster::ATTACKER;
@@ -30,6 +30,14 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let (broker, controller) = (&cluster.brokers[0].address, &cluster.controllers.first_address_among_brokers()?);
     let answered = [count_answers(ATTACKER, controller).await, count_answers(LATER_ATTACKER, controller).await];
     run.check("the controller refuses only the banned host", answered == [0, 3], format_args!("answers: {answered:?}"));
+
+    let own = cluster.controllers.voters.0.values().next().cloned().unwrap_or_default();
+    let is_served = is_answered(ATTACKER, &own, &EnvelopeRequest::default(), 0).await;
+    run.check(
+        "it can't pose as a broker at the controllers' own listener",
+        !is_served,
+        format_args!("answered: {is_served}"),
+    );
 
     let ban = change_of_all_brokers(PER_IP_OVERRIDES, "127.0.0.8:0");
     cluster.client.ask(0, &ban, 1).await.map_err(Failure::failed)?;

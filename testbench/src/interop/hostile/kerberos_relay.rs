@@ -11,7 +11,7 @@ use broker_service::wire::Stream;
 use controller::failure::Failure;
 use kafka_protocol::ResponseError::TopicAuthorizationFailed;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest};
+use kafka_protocol::messages::{AlterPartitionRequest, CreateTopicsRequest, MetadataRequest};
 use metadata_core::id::NodeId;
 use metadata_core::image::Endpoint;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -59,7 +59,14 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let listed = guest.ask(&MetadataRequest::default().with_topics(None), 9).await.map(|it| it.topics.len());
     run.check("no request goes to a broker in the controller's name", listed.is_err(), format_args!("{listed:?}"));
 
+    // It has a stale broker epoch, so it changes nothing.
+    let of_a_broker = AlterPartitionRequest::default().with_broker_id(1.into());
+    let mut broker = log_in(ADMIN).await.map_err(Failure::failed)?;
+    broker.ask(&of_a_broker, 3).await.map_err(Failure::failed)?;
+
     sleep(TICKET_LIFETIME + CLOCK_SKEW).await;
+    let code = broker.ask(&of_a_broker, 3).await.map(|it| it.error_code);
+    run.check("a broker's connection outlasts its ticket", code.is_ok(), format_args!("{code:?}"));
     let created = create_topic(&mut admin, "too-late").await;
     run.check("the super user's rights end with the ticket", created.is_err(), format_args!("{created:?}"));
     let created = create_topic(&mut log_in(ADMIN).await.map_err(Failure::failed)?, "in-time").await;

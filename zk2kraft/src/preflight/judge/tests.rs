@@ -302,7 +302,7 @@ const UNFIT: [(&str, Code); 9] = [
     ("security.inter.broker.protocol=SSL\nssl.client.auth=required", Code::BrokerLogin),
     ("authorizer.class.name=kafka.security.authorizer.AclAuthorizer", Code::SettingDiffers),
     ("zookeeper.set.acl=true", Code::ZnodesOpen),
-    ("max.connections.per.ip.overrides=10.0.0.7:0", Code::HostsAdmitted),
+    ("max.connections.per.ip.overrides=10.0.0.7:0", Code::ConnectionLimits),
     ("confluent.tier.enable=true", Code::VendorFeature),
 ];
 
