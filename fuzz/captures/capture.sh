@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 work=$(mktemp -d)
-trap 'kill "${kdc:-}" 2>/dev/null; rm -rf "$work"' EXIT
+trap 'kill "${kdc:-}" 2>/dev/null || true; rm -rf "$work"' EXIT
 
 for subject in '/CN=alice' '/C=DE/L=Köln/O=Example, Inc./OU=Payments/CN=Alice' '/DC=test/UID=7+CN= #b\+b /emailAddress=b@example.test'; do
     openssl req -x509 -utf8 -newkey ed25519 -nodes -keyout "$work/key" -subj "$subject" -outform DER 2>/dev/null | base64 -w0

@@ -1,4 +1,4 @@
-//! Reads what was captured from real programs. The README beside each file says how to capture it again.
+//! Reads what was captured from real programs. The README or the script beside each file says how to capture it again.
 
 use std::fs;
 use std::path::PathBuf;

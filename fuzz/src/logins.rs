@@ -76,6 +76,7 @@ fn relayed_logins() -> Vec<Vec<u8>> {
         let mut parts = vec![from("c", handshake(mechanism)), from("b", agreement())];
         parts.extend(messages.iter().flat_map(|message| [from("c", authenticate(message)), from("b", consent())]));
         parts.extend([from("o", agreement()), from("o", consent()), from("c", deletion())]);
+        parts.push(from("c", request(ApiKey::Metadata, 12, &[1, 0, 0, 0])));
         seeds.push(join(&parts));
     }
     for (key, it) in golden("ResponseData").filter(|(key, _)| *key == ApiKey::ApiVersions) {

@@ -20,8 +20,7 @@ use crate::format;
 use crate::health::Health;
 use crate::kraft_log::{Ending, KraftLog};
 use crate::log::damage::LogError;
-use crate::log::layout::SnapshotId;
-use crate::log::layout::{Layout, partition_metadata};
+use crate::log::layout::{Layout, SnapshotId, partition_metadata};
 use crate::log::lock::DirectoryLock;
 use crate::log::properties::random_directory_id;
 use crate::log::quorum_state::QuorumState;
@@ -389,7 +388,9 @@ fn rebuild_if_damaged(disk: &Disk, layout: &Layout, log: &LogWriter, id: Snapsho
         return Ok(None);
     };
     // If the log does not reach back to anything earlier, the damage is what the operator needs to know.
-    let Ok(earlier) = from_snapshot(layout, log, id.end_offset.plus(-1)) else { return Err(damage.into()) };
+    let from_the_start = || (log.start() == Offset::ZERO).then(MetadataImage::empty);
+    let earlier = from_snapshot(layout, log, id.end_offset.plus(-1)).ok().or_else(from_the_start);
+    let Some(earlier) = earlier else { return Err(damage.into()) };
     let image = replay(log.segments(), &dir, earlier, id.end_offset, |_| {})?;
     if image.position() != id.position() {
         return Err(damage.into());

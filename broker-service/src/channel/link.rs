@@ -211,10 +211,8 @@ fn answered<R: Request>(mut bytes: Bytes, version: i16, correlation_id: i32) -> 
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::DescribeConfigsRequest;
-    use kafka_protocol::messages::MetadataRequest;
-    use kafka_protocol::messages::MetadataResponse;
     use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+    use kafka_protocol::messages::{DescribeConfigsRequest, MetadataRequest, MetadataResponse};
 
     use super::*;
     use crate::convert::topic_name;

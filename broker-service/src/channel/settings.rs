@@ -220,7 +220,7 @@ pub enum Unfit {
     /// Only brokers can change its znodes, but any client could change those of the controllers.
     ZnodesOpen,
     /// It refuses connections from hosts that the controllers would serve.
-    HostsAdmitted,
+    BansNotShared,
     /// It allows a controller's address fewer connections than that may relay.
     FewConnections,
     /// It moves messages to where Apache Kafka can't read them.
@@ -266,7 +266,7 @@ const TABLE: [(Unfit, Rule); 13] = [
     (Unfit::OtherKerberos, kerberos::differs),
     (Unfit::AuthorizerUnknown, authorizer_unknown),
     (Unfit::ZnodesOpen, znodes_open),
-    (Unfit::HostsAdmitted, hosts_admitted),
+    (Unfit::BansNotShared, bans_not_shared),
     (Unfit::FewConnections, few_connections),
     (Unfit::TieredStorage, tiered_storage),
 ];
@@ -448,7 +448,7 @@ fn znodes_open(broker: &BrokerSettings, controllers: &ControllerSettings) -> Opt
     })
 }
 
-fn hosts_admitted(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
+fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
     let ours = AddressLimits::read(BROKERS_PREFIX, |key| controllers.file.get(key));
     let lines = ours.lines_to_follow(&broker.static_address_limits);
     (!lines.is_empty()).then(|| {
@@ -469,7 +469,7 @@ fn few_connections(broker: &BrokerSettings, _: &ControllerSettings) -> Option<(S
     let highest = AddressLimits::read("", |key| broker.get(key)).highest();
     (highest < RELAYED_CONNECTIONS_MAX).then(|| {
         let cause = format!(
-            "no address may have more than {highest} connections ({PER_IP}), but all clients of a controller count for its \
+            "every address is limited to {highest} connections or fewer ({PER_IP}), but all clients of a controller count for its \
              address, so that they could use up the connections that the controller needs itself"
         );
         let remedy = format!(
@@ -656,9 +656,14 @@ mod tests {
             ("PLAINTEXT", &[(SET_ACL, "TRUE")], &plain, &[(Unfit::ZnodesOpen, "set zookeeper.set.acl=true")]),
             ("PLAINTEXT", &[(SET_ACL, "true")], &guarded, &[]),
             ("PLAINTEXT", &[(SET_ACL, "false")], &plain, &[]),
-            ("PLAINTEXT", &[(PER_IP, "50"), (PER_IP_OVERRIDES, "a:9")], &plain, &[(Unfit::FewConnections, "than 50")]),
+            (
+                "PLAINTEXT",
+                &[(PER_IP, "50"), (PER_IP_OVERRIDES, "a:9")],
+                &plain,
+                &[(Unfit::FewConnections, "limited to 50")],
+            ),
             ("PLAINTEXT", &[(PER_IP, "50"), (PER_IP_OVERRIDES, "a:4000")], &plain, &[]),
-            ("PLAINTEXT", &[(PER_IP_OVERRIDES, "a:0")], &plain, &[(Unfit::HostsAdmitted, "ip.overrides=a:0")]),
+            ("PLAINTEXT", &[(PER_IP_OVERRIDES, "a:0")], &plain, &[(Unfit::BansNotShared, "ip.overrides=a:0")]),
             ("PLAINTEXT", &[(PER_IP_OVERRIDES, "a:0")], &banning, &[]),
             ("PLAINTEXT", &[(TIERED, "True")], &plain, &[(Unfit::TieredStorage, "object store")]),
             ("PLAINTEXT", &[(TIERED, "false")], &plain, &[]),

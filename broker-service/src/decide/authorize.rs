@@ -97,6 +97,11 @@ impl<'a> Action<'a> {
 }
 
 impl Authorizer {
+    /// Whether the rights of `who` may depend on the address that it connects from.
+    pub fn may_depend_on_host(&self, acls: &AclsImage, who: &Principal) -> bool {
+        !self.super_users.contains(who) && (acls.names_a_host_for(&who.to_string()) || acls.names_a_host_for(ANY_USER))
+    }
+
     /// Whether `who`, connecting from `host`, may do this. A deny entry takes precedence over an allow entry.
     pub fn allows(&self, acls: &AclsImage, who: &Principal, host: IpAddr, action: &Action<'_>) -> bool {
         if self.super_users.contains(who) {

@@ -6,35 +6,43 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use kafka_config::address_limits::AddressLimits;
 use metadata_core::image::{ConfigResource, MetadataImage};
-use tokio::sync::Mutex;
-use tokio::time::Instant;
+use tokio::net::lookup_host;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
 
 /// How long the addresses of a name are kept, or the fact that it has none.
 const RESOLVED_FOR: Duration = Duration::from_secs(30);
 
+const LOOKUP_MAX: Duration = Duration::from_secs(2);
+
+/// `None` until the first lookup has ended.
+type Addresses = watch::Sender<Option<Vec<IpAddr>>>;
+
 pub(super) struct BannedHosts {
     /// The brokers' static values.
     from_files: AddressLimits,
-    resolved: Mutex<BTreeMap<String, (Instant, Vec<IpAddr>)>>,
+    /// When each name was last looked up, and its addresses.
+    names: Mutex<BTreeMap<String, (Option<Instant>, Addresses)>>,
 }
 
 impl BannedHosts {
     pub(super) fn new(from_files: AddressLimits) -> Self {
-        Self { from_files, resolved: Mutex::default() }
+        Self { from_files, names: Mutex::default() }
     }
 
     /// Whether any broker refuses connections from `address`, and it is not a broker's own.
     pub(super) async fn contains(&self, image: &MetadataImage, address: IpAddr, is_among_brokers: bool) -> bool {
         let address = address.to_canonical();
         for limits in self.limits_in_effect(image) {
-            let by_default = limits.admits_others() || !is_among_brokers;
-            let exceptions = limits.hosts().into_iter().filter(|(_, limit)| (*limit > 0) != by_default);
+            let admits_by_default = limits.admits_others() || !is_among_brokers;
+            let exceptions = limits.hosts().into_iter().filter(|(_, limit)| (*limit > 0) != admits_by_default);
             let is_exception = self.is_any_of(exceptions.map(|(host, _)| host).collect(), address).await;
-            if by_default == is_exception {
+            if admits_by_default == is_exception {
                 let endpoints = image.cluster().brokers().flat_map(|(_, broker)| broker.endpoints.values());
                 return !self.is_any_of(endpoints.map(|it| it.host.as_str()).collect(), address).await;
             }
@@ -61,23 +69,31 @@ impl BannedHosts {
         if of_brokers.is_empty() { [default].into() } else { of_brokers }
     }
 
+    /// Only the first use of a name waits for the resolver, and only for that name. Later ones get its last addresses.
     async fn resolve(&self, host: &str) -> Vec<IpAddr> {
         if let Some(address) = parse_address(host) {
             return vec![address];
         }
-        let mut resolved = self.resolved.lock().await;
-        if let Some((_, addresses)) = resolved.get(host).filter(|(since, _)| since.elapsed() < RESOLVED_FOR) {
-            return addresses.clone();
-        }
-        let addresses = match tokio::net::lookup_host((host, 0)).await {
-            Ok(found) => found.map(|it| it.ip().to_canonical()).collect(),
-            Err(error) => {
-                tracing::warn!(host, %error, "a name can't be resolved; the limits for connections use its last addresses, if any");
-                resolved.remove(host).map(|(_, addresses)| addresses).unwrap_or_default()
+        let mut addresses = {
+            let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+            let name = names.entry(host.to_owned()).or_insert_with(|| (None, watch::Sender::new(None)));
+            if name.0.is_none_or(|asked| asked.elapsed() >= RESOLVED_FOR) {
+                name.0 = Some(Instant::now());
+                tokio::spawn(look_up(host.to_owned(), name.1.clone()));
             }
+            name.1.subscribe()
         };
-        resolved.insert(host.to_owned(), (Instant::now(), addresses.clone()));
-        addresses
+        addresses.wait_for(Option::is_some).await.ok().and_then(|known| known.clone()).unwrap_or_default()
+    }
+}
+
+async fn look_up(host: String, addresses: Addresses) {
+    match timeout(LOOKUP_MAX, lookup_host((host.as_str(), 0))).await.unwrap_or_else(|late| Err(late.into())) {
+        Ok(found) => drop(addresses.send_replace(Some(found.map(|it| it.ip().to_canonical()).collect()))),
+        Err(error) => {
+            tracing::warn!(host, %error, "a name can't be resolved; the limits for connections use its last addresses, if any");
+            addresses.send_modify(|known| _ = known.get_or_insert_default());
+        }
     }
 }
 

@@ -428,7 +428,8 @@ impl Serving {
             let at = format!("{}:{}", endpoint.host, endpoint.port);
             let channel = among.as_ref().map(|among| among.channel.clone()).unwrap_or_default();
             let own = (node_id, endpoint.clone());
-            let neighbours = Arc::new(RegisteredBrokers::new(Arc::clone(&service.log), name.clone(), own, channel));
+            let log = Arc::clone(&service.log);
+            let neighbours = Arc::new(RegisteredBrokers::new(log, name.clone(), own, channel, &service.options));
             let login = match (by_certificate, endpoint.security_protocol >= SASL_PLAINTEXT) {
                 (true, _) => ClientLogin::Certificate,
                 (false, true) => ClientLogin::Sasl,

@@ -5,16 +5,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
-use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, MetadataResponse};
 use metadata_core::id::NodeId;
 use metadata_core::image::{Endpoint, MetadataImage};
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use migration::propagate::deputies;
 
+use super::ServeOptions;
 use crate::Principal;
 use crate::channel::{ChannelSecurity, ask_broker};
 use crate::convert::text;
+use crate::decide::authorize::Authorizer;
 use crate::wire::{Neighbour, Neighbours};
 
 /// The brokers in the log, at their inter-broker listener.
@@ -24,6 +26,8 @@ pub(super) struct RegisteredBrokers {
     /// This controller's id, and its address at that listener.
     own: (NodeId, Endpoint),
     security: ChannelSecurity,
+    cluster_id: String,
+    authorizer: Authorizer,
     /// Counts up, so that requests are spread over all brokers.
     turn: AtomicUsize,
 }
@@ -34,8 +38,11 @@ impl RegisteredBrokers {
         listener: String,
         own: (NodeId, Endpoint),
         security: ChannelSecurity,
+        options: &ServeOptions,
     ) -> Self {
-        Self { log, listener, own, security, turn: AtomicUsize::new(0) }
+        let (cluster_id, authorizer) =
+            (options.cluster_id.clone(), options.admin.authorizer.clone().unwrap_or_default());
+        Self { log, listener, own, security, cluster_id, authorizer, turn: AtomicUsize::new(0) }
     }
 
     fn candidates<'a>(&self, image: &'a MetadataImage) -> Vec<(NodeId, &'a Endpoint)> {
@@ -72,17 +79,26 @@ impl Neighbours for RegisteredBrokers {
         !best.is_empty() && best.iter().all(|(id, _)| *id != than)
     }
 
-    fn may_authorize_by_host(&self) -> bool {
-        may_authorize_by_host(&self.log.image())
+    fn may_authorize_by_host(&self, user: Option<&Principal>) -> bool {
+        may_authorize_by_host(&self.log.image(), &self.authorizer, user)
+    }
+
+    async fn list_brokers(&self) -> Option<MetadataResponse> {
+        let (own, image) = (self.own_entry().await?, self.log.image());
+        let running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced);
+        let entries = running.filter_map(|(id, broker)| {
+            let entry = entry_of(id, broker.endpoints.get(&self.listener)?);
+            Some(entry.with_rack(broker.rack.as_deref().map(text)))
+        });
+        let response = MetadataResponse::default().with_cluster_id(Some(text(&self.cluster_id)));
+        Some(response.with_controller_id(own.node_id).with_brokers(entries.chain([own]).collect()))
     }
 
     async fn own_entry(&self) -> Option<MetadataResponseBroker> {
-        let (id, Endpoint { host, port, .. }) = &self.own;
         let leads = self.log.leadership(None).await.ok()?.active;
         let is_listed =
             leads && self.log.image().cluster().brokers().any(|(_, it)| it.is_migrating_zk_broker && !it.fenced);
-        let entry = MetadataResponseBroker::default().with_node_id(id.0.into());
-        is_listed.then(|| entry.with_host(text(host)).with_port((*port).into()))
+        is_listed.then(|| entry_of(self.own.0, &self.own.1))
     }
 
     fn delegation_token_owner(&self, token_id: &str) -> Option<Principal> {
@@ -90,6 +106,10 @@ impl Neighbours for RegisteredBrokers {
         // Kafka keeps only the name (`ScramSaslServer`, `DefaultKafkaPrincipalBuilder`).
         Some(Principal::user(owner.name))
     }
+}
+
+fn entry_of(id: NodeId, Endpoint { host, port, .. }: &Endpoint) -> MetadataResponseBroker {
+    MetadataResponseBroker::default().with_node_id(id.0.into()).with_host(text(host)).with_port((*port).into())
 }
 
 /// Any client that can write to ZooKeeper can register a broker with another protocol, and clients' passwords must not leave
@@ -101,8 +121,9 @@ fn brokers_with_protocol<'a>(image: &'a MetadataImage, listener: &str, protocol:
 }
 
 /// Before the copy, the log does not have the ACLs that the brokers apply.
-fn may_authorize_by_host(image: &MetadataImage) -> bool {
-    image.zk_migration_state() == ZkMigrationState::PreMigration || image.acls().names_a_host()
+fn may_authorize_by_host(image: &MetadataImage, authorizer: &Authorizer, user: Option<&Principal>) -> bool {
+    image.zk_migration_state() == ZkMigrationState::PreMigration
+        || user.map_or_else(|| image.acls().names_a_host(), |user| authorizer.may_depend_on_host(image.acls(), user))
 }
 
 #[cfg(test)]
@@ -112,6 +133,7 @@ mod tests {
     use metadata_core::record::{
         AccessControlEntryRecord, BrokerEndpoint, RegisterBrokerRecord, RemoveAccessControlEntryRecord, VersionedRecord,
     };
+    use metadata_core::uuid::Uuid;
 
     use super::*;
 
@@ -133,18 +155,34 @@ mod tests {
     }
 
     #[test]
-    fn hosts_matter_before_the_copy_and_while_an_acl_names_one() {
+    fn hosts_matter_before_the_copy_and_for_users_whom_an_acl_names_with_one() {
         let state = |it: ZkMigrationState| it.to_record().into();
-        let id = AclId::default();
-        let acl = |host: &str| AccessControlEntryRecord { id, host: host.into(), ..Default::default() }.into();
-        let removal = RemoveAccessControlEntryRecord { id, ..Default::default() }.into();
+        let id = |number| AclId(Uuid::from_u64_pair(1, number));
+        let acl = |number, principal: &str, host: &str| {
+            AccessControlEntryRecord {
+                id: id(number),
+                principal: principal.into(),
+                host: host.into(),
+                ..Default::default()
+            }
+            .into()
+        };
+        let removal = |number| RemoveAccessControlEntryRecord { id: id(number), ..Default::default() }.into();
+        let copied = || state(ZkMigrationState::Migration);
+        let of_alice = |number| acl(number, "User:alice", "10.0.0.9");
+        let authorizer = Authorizer { super_users: [Principal::user("admin")].into(), ..Authorizer::default() };
+        // For a user that is not known, alice, bob, and the super user.
         for (records, expected) in [
-            (vec![state(ZkMigrationState::PreMigration)], true),
-            (vec![state(ZkMigrationState::Migration), acl("*")], false),
-            (vec![state(ZkMigrationState::Migration), acl("10.0.0.9")], true),
-            (vec![state(ZkMigrationState::Migration), acl("10.0.0.9"), removal], false),
+            (vec![state(ZkMigrationState::PreMigration)], [true; 4]),
+            (vec![copied(), acl(1, "User:alice", "*")], [false; 4]),
+            (vec![copied(), of_alice(1)], [true, true, false, false]),
+            (vec![copied(), acl(1, "User:*", "10.0.0.9")], [true, true, true, false]),
+            (vec![copied(), of_alice(1), of_alice(2), removal(1)], [true, true, false, false]),
+            (vec![copied(), of_alice(1), removal(1)], [false; 4]),
         ] {
-            assert_eq!(may_authorize_by_host(&image_of(&records)), expected, "{records:?}");
+            let users = [None, Some("alice"), Some("bob"), Some("admin")].map(|name| name.map(Principal::user));
+            let found = users.map(|user| may_authorize_by_host(&image_of(&records), &authorizer, user.as_ref()));
+            assert_eq!(found, expected, "{records:?}");
         }
     }
 }

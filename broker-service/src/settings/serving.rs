@@ -29,7 +29,7 @@ const IGNORED_KEYS: [(&str, &str); 8] = [
     ("connections.max.reauth.ms", "a login with a password lasts until the connection ends"),
     ("create.topic.policy.class.name", JAVA),
     ("max.connection.creation.rate", "the rate of new connections is not limited"),
-    ("max.connections.per.ip.overrides", "max.connections.per.ip applies to all addresses"),
+    ("max.connections.per.ip.overrides", "to keep hosts out, use zk2kraft.brokers.max.connections.per.ip.overrides"),
     ("principal.builder.class", "principals are built as by Kafka's default class"),
 ];
 

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use connection_slots::Slot;
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::Request as _;
@@ -105,11 +105,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
         self.slot.note_request();
         if standing.has_cluster_action() && matches!(asker, Some(Asker::Brokers | Asker::BrokersForClients)) {
             self.slot.protect();
-            // Otherwise an outage of the KDC would end a broker's heartbeats, which it does not with Kafka's controllers.
-            self.ticket_end = None;
         }
-        // A broker with `connections.max.reauth.ms` would ask for a new ticket.
-        if self.ticket_end.is_some_and(|end| end <= SystemTime::now()) {
+        // A broker with `connections.max.reauth.ms` would ask for a new ticket. Brokers' own requests must outlast an outage of the KDC.
+        if standing != Standing::Broker && self.ticket_end.is_some_and(|end| end <= SystemTime::now()) {
             let reason = "its Kerberos ticket has expired";
             tracing::warn!(target: SECURITY_LOG, address = %self.address, reason, "closed a connection");
             return Err(reason.to_owned());
@@ -128,30 +126,27 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
     /// # Errors
     /// The request can't be answered, or none arrived in time.
     pub(super) async fn next(&mut self, caller: Option<&Caller>) -> Result<Option<PendingRequest<'a>>, String> {
-        self.next_after(caller, |_| None).await
-    }
-
-    /// As [`Self::next`], but frames for which `at_once` has a response are answered with it, and skipped.
-    pub(super) async fn next_after(
-        &mut self,
-        caller: Option<&Caller>,
-        at_once: fn(&[u8]) -> Option<BytesMut>,
-    ) -> Result<Option<PendingRequest<'a>>, String> {
-        while let Some(Frame { bytes, permit, .. }) = self.next_frame(caller).await? {
-            if let Some(answer) = at_once(&bytes) {
-                self.hand(&answer).await?;
-                continue;
-            }
-            match Request::read(bytes) {
-                Ok((heading, request)) => return Ok(Some(PendingRequest { heading, request, permit })),
-                Err(NoRequest::ApiVersions { correlation_id, .. }) => {
-                    let heading = Heading { version: 0, correlation_id, client_id: String::new() };
-                    self.answer(&heading, &Response::ApiVersions(unsupported())).await?;
-                }
-                Err(error) => return Err(error.to_string()),
+        while let Some(frame) = self.next_frame(caller).await? {
+            if let Some(pending) = self.decode(frame).await? {
+                return Ok(Some(pending));
             }
         }
         Ok(None)
+    }
+
+    /// Decodes a frame; `None` if it was an unknown version of ApiVersions, which is answered here.
+    ///
+    /// # Errors
+    /// The request can't be answered.
+    pub(super) async fn decode(&mut self, frame: Frame<'a>) -> Result<Option<PendingRequest<'a>>, String> {
+        match Request::read(frame.bytes) {
+            Ok((heading, request)) => Ok(Some(PendingRequest { heading, request, permit: frame.permit })),
+            Err(NoRequest::ApiVersions { correlation_id, .. }) => {
+                let heading = Heading { version: 0, correlation_id, client_id: String::new() };
+                self.answer(&heading, &Response::ApiVersions(unsupported())).await.map(|()| None)
+            }
+            Err(error) => Err(error.to_string()),
+        }
     }
 
     /// Has the service answer a request, and sends the response.
@@ -213,10 +208,14 @@ pub(super) async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
             None => return Ok(()),
         }
     }
-    while let Some(pending) = exchange.next(Some(&caller)).await? {
+    loop {
+        // Here brokers also send clients' requests, and Kafka's controllers would not end their sessions.
+        if exchange.ticket_end.is_some() && exchange.service.has_cluster_action(&caller) {
+            exchange.ticket_end = None;
+        }
+        let Some(pending) = exchange.next(Some(&caller)).await? else { return Ok(()) };
         exchange.serve(&mut caller, pending).await?;
     }
-    Ok(())
 }
 
 fn encode(heading: &Heading, answer: &Response) -> Result<Bytes, String> {

@@ -6,8 +6,8 @@ use std::sync::{LazyLock, Mutex};
 
 use async_trait::async_trait;
 use connection_slots::{Slot, Slots};
-use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
+use kafka_protocol::messages::{ApiVersionsResponse, MetadataResponse};
 use metadata_core::id::NodeId;
 use tokio::io::{join, sink};
 
@@ -64,8 +64,12 @@ impl Neighbours for ScriptedBroker {
         false
     }
 
-    fn may_authorize_by_host(&self) -> bool {
-        false
+    fn may_authorize_by_host(&self, user: Option<&Principal>) -> bool {
+        user.is_some_and(|user| user.name == "owner")
+    }
+
+    async fn list_brokers(&self) -> Option<MetadataResponse> {
+        Some(MetadataResponse::default().with_controller_id(3000.into()))
     }
 
     async fn own_entry(&self) -> Option<MetadataResponseBroker> {

@@ -6,7 +6,8 @@
 //! so a broker checks the credentials, and knows the client. Only certificates and Kerberos tickets, which are made out
 //! for this host, are checked here (`alone.rs`).
 //!
-//! The broker sees this controller's address, not the client's. So if an ACL may name a host, only the login is relayed.
+//! The broker sees this controller's address, not the client's. So if an ACL may name a host for the client's user, only the
+//! login is relayed.
 
 mod alone;
 mod listing;
@@ -19,7 +20,8 @@ use bytes::Bytes;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsRequest, ApiVersionsResponse, DescribeLogDirsResponse, MetadataRequest, ProduceRequest,
+    ApiKey, ApiVersionsRequest, ApiVersionsResponse, DescribeLogDirsResponse, MetadataRequest, MetadataResponse,
+    ProduceRequest,
 };
 use kafka_protocol::protocol::{Message as _, Request as _};
 use metadata_core::id::NodeId;
@@ -28,7 +30,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout};
 
 pub(super) use self::alone::answer_alone;
-use self::alone::empty_list;
+use self::alone::answer_without_broker;
 use self::login::{Login, SessionEnd};
 use super::api::{Asker, Request, Response, advertised, asked_by, read_api_versions};
 use super::connection::{Caller, Exchange, Frame, PendingRequest, Stream};
@@ -64,8 +66,12 @@ pub trait Neighbours: Send + Sync + 'static {
     /// Whether another broker would be a better choice than this one, so that the client should reconnect.
     fn has_better(&self, than: NodeId) -> bool;
 
-    /// Whether a client's rights at a broker may depend on the client's address.
-    fn may_authorize_by_host(&self) -> bool;
+    /// Whether the rights of this user at a broker may depend on the client's address; `None` if only the broker knows the user.
+    fn may_authorize_by_host(&self, user: Option<&Principal>) -> bool;
+
+    /// The response to a request for Metadata without topics, for a client whose requests are not relayed; `None` unless brokers
+    /// send their clients to this controller.
+    async fn list_brokers(&self) -> Option<MetadataResponse>;
 
     /// This controller as clients are to see it among the brokers; `None` unless brokers send their clients to it.
     async fn own_entry(&self) -> Option<MetadataResponseBroker>;
@@ -190,7 +196,8 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         let Some(Frame { bytes: frame, asker, permit }) = frame else { return Ok(()) };
         // A token's owner may have become known during the wait.
         let known = login.identify(&mut caller, neighbours) || !sasl;
-        let may_relay = asker == Some(Asker::Anybody) || !neighbours.may_authorize_by_host();
+        let may_relay = asker == Some(Asker::Anybody)
+            || !neighbours.may_authorize_by_host(Some(&caller.principal).filter(|_| known));
         if business(&frame, known) == Business::Controller {
             let (heading, request) = Request::read(frame.clone()).map_err(|error| error.to_string())?;
             if !known {
@@ -214,7 +221,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             }
         }
         if !may_relay {
-            let list = empty_list(&frame).filter(|_| known);
+            let list = answer_without_broker(&frame, neighbours).await.filter(|_| known);
             exchange
                 .hand(&list.ok_or("a request for a broker is not relayed, because an ACL may name a host")?)
                 .await?;
@@ -318,7 +325,7 @@ fn assumed_versions() -> ApiVersionsResponse {
 /// The broker's versions, but ours for requests to a controller.
 fn with_ours(theirs: ApiVersionsResponse) -> ApiVersionsResponse {
     let mut all: Vec<_> = theirs.api_keys.iter().filter(|api| !is_ours(api.api_key)).cloned().collect();
-    // The response may have to come from `empty_list`.
+    // The response may have to come from `answer_without_broker`.
     for api in all.iter_mut().filter(|api| api.api_key == ApiKey::DescribeLogDirs as i16) {
         api.max_version = api.max_version.min(DescribeLogDirsResponse::VERSIONS.max);
     }

@@ -61,8 +61,12 @@ impl Neighbours for OneBroker {
         false
     }
 
-    fn may_authorize_by_host(&self) -> bool {
+    fn may_authorize_by_host(&self, _: Option<&broker_service::Principal>) -> bool {
         false
+    }
+
+    async fn list_brokers(&self) -> Option<kafka_protocol::messages::MetadataResponse> {
+        Some(kafka_protocol::messages::MetadataResponse::default().with_controller_id(3000.into()))
     }
 
     async fn own_entry(&self) -> Option<kafka_protocol::messages::metadata_response::MetadataResponseBroker> {

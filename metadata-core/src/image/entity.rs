@@ -263,8 +263,8 @@ impl AccessControlEntry {
 pub struct AclsImage {
     entries: OrdMap<AclId, Arc<AccessControlEntry>>,
     by_pattern: OrdMap<ResourcePattern, OrdSet<AclId>>,
-    /// How many entries name a host.
-    with_host: usize,
+    /// How many entries that apply to one host each principal has.
+    with_host: OrdMap<Arc<str>, usize>,
 }
 
 impl AclsImage {
@@ -280,7 +280,12 @@ impl AclsImage {
 
     /// Whether any entry applies to one host only. It takes constant time.
     pub fn names_a_host(&self) -> bool {
-        self.with_host > 0
+        !self.with_host.is_empty()
+    }
+
+    /// Whether any entry of exactly this principal, such as `User:alice` or `User:*`, applies to one host only.
+    pub fn names_a_host_for(&self, principal: &str) -> bool {
+        self.with_host.contains_key(principal)
     }
 
     /// One entry.
@@ -343,13 +348,19 @@ impl AclsImage {
         let mut ids = self.by_pattern.get(&entry.pattern).cloned().unwrap_or_default();
         ids.insert(id);
         self.by_pattern.insert(entry.pattern.clone(), ids);
-        self.with_host += usize::from(entry.names_a_host());
+        if entry.names_a_host() {
+            *self.with_host.entry(Arc::clone(&entry.principal)).or_default() += 1;
+        }
         self.entries.insert(id, Arc::new(entry));
     }
 
     pub(super) fn remove(&mut self, id: AclId) -> Option<Arc<AccessControlEntry>> {
         let entry = self.entries.remove(&id)?;
-        self.with_host -= usize::from(entry.names_a_host());
+        if entry.names_a_host()
+            && let Some(count @ 2..) = self.with_host.remove(&entry.principal)
+        {
+            self.with_host.insert(Arc::clone(&entry.principal), count - 1);
+        }
         let mut ids = self.by_pattern.get(&entry.pattern).cloned().unwrap_or_default();
         ids.remove(&id);
         if ids.is_empty() {

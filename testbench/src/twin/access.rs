@@ -1,10 +1,12 @@
 //! Whether a client can do something through a controller that it could not do at a broker, from the same address.
 //!
-//! The requests change nothing even if they are granted: they only validate, read, or delete the messages before offset 0.
+//! The probes change nothing even if they are granted: they only validate, read, or delete the messages before offset 0. Only the
+//! question for the quota creates a topic.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use broker_service::Secret;
 use broker_service::channel::{BrokerConnection, ChannelSecurity, SaslCredentials, SaslMechanism};
@@ -19,6 +21,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use metadata_core::id::NodeId;
 use metadata_core::image::Endpoint;
+use tokio::time::Instant;
 
 use super::request::PASSWORD;
 use crate::harness::topic_name;
@@ -30,6 +33,13 @@ use crate::kafka::acl::{ALL, DENY, LITERAL, TOPIC, describe_all};
 pub(super) const BANNED_HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 8);
 /// In some histories an ACL denies this address every topic.
 const DENIED_HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 9);
+
+/// In some histories a login lasts this long at the brokers.
+pub(super) const SESSION: Duration = Duration::from_secs(8);
+
+/// The client id with a quota that the creation of one partition exhausts.
+pub(super) const THROTTLED_CLIENT: &str = "4242";
+pub(super) const THROTTLED_TOPICS: [&str; 2] = ["throttled-1", "throttled-2"];
 
 /// The addresses of one server.
 pub(super) struct Listeners {
@@ -104,7 +114,7 @@ pub(super) async fn find_granted(server: &Listeners) -> BTreeSet<String> {
             for probe in Probe::ALL {
                 let connection = match open.take() {
                     Some(connection) => Ok(connection),
-                    None => connect(source, address, user).await,
+                    None => connect(source, address, user, NodeId::NONE).await,
                 };
                 let Ok(mut connection) = connection else { break };
                 let Ok(code) = probe.send(&mut connection).await else { continue };
@@ -118,7 +128,51 @@ pub(super) async fn find_granted(server: &Listeners) -> BTreeSet<String> {
     granted
 }
 
-async fn connect(source: Ipv4Addr, address: &str, user: Option<&str>) -> Result<BrokerConnection, String> {
+/// A connection of the super user that is left alone, and does not log in again.
+pub(super) struct IdleLogin {
+    connection: BrokerConnection,
+    since: Instant,
+}
+
+impl IdleLogin {
+    pub(super) async fn open(server: &Listeners) -> Option<Self> {
+        let connection = connect(Ipv4Addr::LOCALHOST, server.with_scram.as_ref()?, Some("admin"), NodeId::NONE).await;
+        Some(Self { connection: connection.ok()?, since: Instant::now() })
+    }
+
+    pub(super) fn is_overdue(&self) -> bool {
+        self.since.elapsed() > SESSION + Duration::from_secs(1)
+    }
+
+    /// Whether a request for a controller still gets a response.
+    pub(super) async fn is_answered(&mut self) -> bool {
+        Probe::ListReassignments.send(&mut self.connection).await.is_ok()
+    }
+}
+
+/// Creates [`THROTTLED_TOPICS`] one after the other, and returns the error codes; `None` if the server is not the controller.
+pub(super) async fn exceed_quota(server: &Listeners) -> Option<Vec<i16>> {
+    let client_id = NodeId(THROTTLED_CLIENT.parse().ok()?);
+    let mut codes = Vec::new();
+    for name in THROTTLED_TOPICS {
+        let mut connection = connect(Ipv4Addr::LOCALHOST, &server.without_login, None, client_id).await.ok()?;
+        let topic =
+            CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(3);
+        // From version 6 on, a request above the quota is refused and not only delayed.
+        let response = connection.ask(&CreateTopicsRequest::default().with_topics(vec![topic]), 6).await.ok()?;
+        codes.push(
+            Some(response.topics.first()?.error_code).filter(|code| *code != ResponseError::NotController.code())?,
+        );
+    }
+    Some(codes)
+}
+
+async fn connect(
+    source: Ipv4Addr,
+    address: &str,
+    user: Option<&str>,
+    client_id: NodeId,
+) -> Result<BrokerConnection, String> {
     let mut security = ChannelSecurity::default().over(Arc::new(LoopbackFrom(source)));
     if let Some(user) = user {
         let mechanism = SaslMechanism::ScramSha256;
@@ -127,7 +181,7 @@ async fn connect(source: Ipv4Addr, address: &str, user: Option<&str>) -> Result<
     }
     let endpoint =
         Endpoint { security_protocol: if user.is_some() { 2 } else { 0 }, ..crate::kafka::loopback_endpoint(address)? };
-    BrokerConnection::open(&endpoint, &security, NodeId::NONE).await
+    BrokerConnection::open(&endpoint, &security, client_id).await
 }
 
 /// Denies `alice`, who may otherwise use every topic, all of them from one address.

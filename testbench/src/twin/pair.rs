@@ -11,7 +11,7 @@ use futures::future::{join, try_join};
 use store_zk::client::ZkOp;
 use tokio::time::{Instant, sleep};
 
-use super::access::{denial_of_a_host, find_granted};
+use super::access::{IdleLogin, THROTTLED_CLIENT, THROTTLED_TOPICS, denial_of_a_host, exceed_quota, find_granted};
 use super::answers::{AnswerPair, Effect};
 use super::broker_view::quotas_in_effect;
 use super::clients::{Clients, Survey};
@@ -23,7 +23,7 @@ use super::report::Tally;
 use super::request::{Client, PASSWORD, Request, User};
 use super::settings::BrokerSettings;
 use super::side::Side;
-use crate::harness::{REACTION_MAX, Run, eventually};
+use crate::harness::{REACTION_MAX, Run, accepted, eventually};
 use crate::kafka::PartitionSeen;
 
 /// How long the answers may differ, because one cluster is slower.
@@ -58,6 +58,10 @@ pub(super) struct Pair<'a> {
     /// The brokers' configs that such a difference may have changed, which topics inherit.
     diverged_configs: BTreeSet<String>,
     next_own_message: u64,
+    limits_sessions: bool,
+    /// At our controller.
+    idle_login: Option<IdleLogin>,
+    has_exceeded_quota: bool,
 }
 
 impl<'a> Pair<'a> {
@@ -80,6 +84,9 @@ impl<'a> Pair<'a> {
             diverged: BTreeSet::new(),
             diverged_configs: BTreeSet::new(),
             next_own_message: FIRST_OWN_MESSAGE,
+            limits_sessions: settings.is_secured && settings.limits_sessions,
+            idle_login: None,
+            has_exceeded_quota: false,
         };
         let way = if settings.uses_migration_settings { "with migration settings" } else { "with one restart" };
         pair.tally.add("histories", way, 1);
@@ -88,7 +95,8 @@ impl<'a> Pair<'a> {
         }
         if settings.is_secured && settings.denies_a_host {
             for side in [&pair.reference, &pair.migrated] {
-                side.cluster.client.ask(0, &denial_of_a_host(), 1).await.map_err(Failure::failed)?;
+                let response = side.cluster.client.ask(0, &denial_of_a_host(), 1).await.map_err(Failure::failed)?;
+                response.results.iter().try_for_each(|it| accepted(it.error_code)).map_err(Failure::failed)?;
             }
         }
         pair.compare().await.map(|()| pair)
@@ -428,10 +436,48 @@ impl<'a> Pair<'a> {
                 self.tally.add("compared", "requests granted by a controller", granted);
                 let existing: BTreeSet<_> = self.partitions.iter().map(|it| &it.topic).collect();
                 self.assigned.retain(|topic| existing.contains(topic));
-                return self.judge(differences, None);
+                self.judge(differences, None)?;
+                self.check_expiry().await?;
+                return self.compare_quota().await;
             }
             sleep(ASK_AGAIN_AFTER).await;
         }
+    }
+
+    /// A broker closes the connection at the first request after the end of a session, so the controller must too.
+    async fn check_expiry(&mut self) -> Result<(), Stop> {
+        if let Some(mut login) = self.idle_login.take_if(|it| it.is_overdue()) {
+            self.tally.add("compared", "expired logins", 1);
+            let answer = if login.is_answered().await { "granted" } else { "refused" };
+            let difference =
+                Difference::between("a client of the controller", "access: an expired login", ["refused", answer]);
+            self.judge(difference.into_iter().collect(), None)?;
+        }
+        let is_due = self.limits_sessions && self.idle_login.is_none();
+        if let Some(controller) = self.migrated.listeners_of_controller().filter(|_| is_due) {
+            self.idle_login = IdleLogin::open(&controller).await;
+        }
+        Ok(())
+    }
+
+    /// Once in a history, because a controller remembers how much of a quota is used.
+    async fn compare_quota(&mut self) -> Result<(), Stop> {
+        let is_comparable = self.reference.fault.is_none() && !self.diverged.contains("quota");
+        let is_due = is_comparable && !self.has_exceeded_quota && self.migrated.stage >= Stage::TAKEN_OVER;
+        let Some(controller) = self.migrated.listeners_of_controller().filter(|_| is_due) else { return Ok(()) };
+        self.has_exceeded_quota = true;
+        self.diverged.extend(THROTTLED_TOPICS.map(|name| format!("topic {name}")));
+        let mut reference = None;
+        for id in 0..BROKERS {
+            if reference.is_none() {
+                reference = exceed_quota(&self.reference.listeners_of_broker(id)).await;
+            }
+        }
+        let answers = [reference, exceed_quota(&controller).await].map(|codes| format!("{codes:?}"));
+        self.tally.add("error codes above the quota", &answers[0], 1);
+        let difference =
+            Difference::between("a client of the controller", "access: above the quota", [&answers[0], &answers[1]]);
+        self.judge(difference.into_iter().collect(), None)
     }
 
     /// Returns the number of requests that our controller grants, and those of them that the reference's brokers refuse.
@@ -498,6 +544,12 @@ fn first_requests(is_secured: bool) -> Vec<Request> {
     let mut requests = vec![
         Request::creation("first", vec![vec![0, 1, 2]]),
         Request::AlterOffset { group: "first", topic: "first".to_owned(), partition: 0, offset: Some(0) },
+        Request::AlterQuota {
+            entity: "client-id",
+            name: Some(THROTTLED_CLIENT),
+            key: "controller_mutation_rate",
+            value: Some("0.01"),
+        },
     ];
     if is_secured {
         let password = |user| Request::AlterPassword {

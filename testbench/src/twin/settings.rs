@@ -65,6 +65,8 @@ pub(super) struct BrokerSettings {
     pub(super) bans_a_host: bool,
     /// Whether an ACL names a host, if there is access control.
     pub(super) denies_a_host: bool,
+    /// Whether logins expire, if there is access control.
+    pub(super) limits_sessions: bool,
 }
 
 impl BrokerSettings {
@@ -84,6 +86,7 @@ impl BrokerSettings {
             uses_migration_settings: random.percent(30),
             bans_a_host: random.percent(50),
             denies_a_host: random.percent(40),
+            limits_sessions: random.percent(50),
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use controller::failure::Failure;
 use kafka_config::address_limits::{BROKERS_PREFIX, PER_IP_OVERRIDES};
 
-use super::access::{BANNED_HOST, Listeners};
+use super::access::{BANNED_HOST, Listeners, SESSION};
 use super::broker_view::read_settings;
 use super::clients::Clients;
 use super::faults::ActiveFault;
@@ -57,6 +57,9 @@ impl<'a> Side<'a> {
             setup = setup.broker_setting("listener.security.protocol.map", PROTOCOLS).broker_setting(SCRAM.0, SCRAM.1);
             setup = setup
                 .controller_setting("listener.security.protocol.map", &format!("{PROTOCOLS},CONTROLLER:PLAINTEXT"));
+        }
+        if settings.is_secured && settings.limits_sessions {
+            setup = setup.broker_setting("connections.max.reauth.ms", &SESSION.as_millis().to_string());
         }
         if settings.bans_a_host {
             let ban = format!("{BANNED_HOST}:0");

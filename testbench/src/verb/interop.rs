@@ -22,7 +22,7 @@ pub(crate) struct Args {
     #[command(subcommand)]
     part: Option<Command>,
 
-    /// Only small clusters and Kafka 3.9: samples of `configurations`, `differential`, `faults`, `kafka-reads` and
+    /// Only small clusters and Kafka 3.9: samples of `configurations`, `differential`, `faults`, `hostile`, `kafka-reads` and
     /// `kafka-tests`, as in CI
     #[arg(long, global = true)]
     quick: bool,

@@ -207,7 +207,7 @@ fn code(unfit: Unfit) -> Code {
         }
         Unfit::AuthorizerUnknown => Code::AuthorizerUnknown,
         Unfit::ZnodesOpen => Code::ZnodesOpen,
-        Unfit::HostsAdmitted | Unfit::FewConnections => Code::ConnectionLimits,
+        Unfit::BansNotShared | Unfit::FewConnections => Code::ConnectionLimits,
         Unfit::TieredStorage => Code::VendorFeature,
     }
 }

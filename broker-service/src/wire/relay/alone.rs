@@ -1,7 +1,7 @@
 //! Clients that authenticate with a certificate or a Kerberos ticket. Neither can be passed on to a broker, so nothing
 //! is relayed for them.
 
-use bytes::{BufMut as _, BytesMut};
+use bytes::{BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use kafka_protocol::messages::{
     ApiKey, ApiVersionsResponse, DescribeLogDirsResponse, ListGroupsResponse, ListTransactionsResponse,
@@ -24,7 +24,12 @@ pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
     versions: Option<ApiVersionsResponse>,
     neighbours: &dyn Neighbours,
 ) -> Result<(), String> {
-    while let Some(pending) = exchange.next_after(Some(&caller), empty_list).await? {
+    while let Some(frame) = exchange.next_frame(Some(&caller)).await? {
+        if let Some(response) = answer_without_broker(&frame.bytes, neighbours).await {
+            exchange.hand(&response).await?;
+            continue;
+        }
+        let Some(pending) = exchange.decode(frame).await? else { continue };
         match &pending.request {
             Request::ApiVersions(_) => {
                 let theirs = match &versions {
@@ -41,9 +46,17 @@ pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
     Ok(())
 }
 
+/// The response to a request for a broker, if it is one that needs neither a right nor a broker.
+pub(super) async fn answer_without_broker(frame: &Bytes, neighbours: &dyn Neighbours) -> Option<BytesMut> {
+    match super::listing::read_request_for_brokers(frame) {
+        Some(header) => super::listing::encode_response(&header, &neighbours.list_brokers().await?),
+        None => empty_list(frame),
+    }
+}
+
 /// The response, if `frame` asks for a list that tools collect from every broker: they would wait for this one until
 /// they give up. A controller has no groups, transactions or replicas.
-pub(super) fn empty_list(frame: &[u8]) -> Option<BytesMut> {
+fn empty_list(frame: &[u8]) -> Option<BytesMut> {
     fn empty<R: Encodable + HeaderVersion + Message>(
         list: &R,
         version: i16,

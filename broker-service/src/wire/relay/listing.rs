@@ -3,11 +3,17 @@
 //! Brokers in ZooKeeper mode send clients to the controller, and those in KRaft mode don't list it. If it relayed such a
 //! list, it would tell its own client that it does not exist. librdkafka then drops the connection, and fails the request
 //! that it came for with `_DESTROY_BROKER`.
+//!
+//! librdkafka also begins each connection with a request for the list of brokers. If that ended the connection of a client whose
+//! requests can't be relayed, it could not even create a topic. So the controller answers that request itself.
 
-use bytes::{Buf as _, BufMut as _, Bytes};
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
-use kafka_protocol::protocol::{Decodable as _, Encodable as _};
+use kafka_protocol::messages::{MetadataRequest, MetadataResponse, RequestHeader, ResponseHeader};
+use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _};
 use metadata_core::codec::{Reader, put_uvarint};
+
+use crate::wire::guard::{Guarded, decode_request};
 
 /// The first version of each: the id of the controller, that of the cluster, the throttle time, and compact encodings.
 const CONTROLLER_SINCE: i16 = 1;
@@ -59,6 +65,30 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
     }
     changed.put(rest);
     Some(changed.into())
+}
+
+/// The header, if `frame` asks for Metadata without any topic and without the client's rights.
+pub(super) fn read_request_for_brokers(frame: &Bytes) -> Option<RequestHeader> {
+    // In version 0 an empty list means all topics.
+    let version = super::metadata_version(frame).filter(|version| (1..=KNOWN_MAX).contains(version))?.min(DECODED_MAX);
+    let mut bytes = Guarded::new(frame.clone());
+    let header = RequestHeader::decode(&mut bytes, MetadataRequest::header_version(version)).ok()?;
+    let request: MetadataRequest = decode_request(bytes.into_rest(), version).ok()?;
+    (request.topics?.is_empty() && !request.include_cluster_authorized_operations).then_some(header)
+}
+
+/// The response with its header.
+pub(super) fn encode_response(request: &RequestHeader, response: &MetadataResponse) -> Option<BytesMut> {
+    let version = request.request_api_version.min(DECODED_MAX);
+    let mut bytes = BytesMut::new();
+    let header = ResponseHeader::default().with_correlation_id(request.correlation_id);
+    header.encode(&mut bytes, MetadataResponse::header_version(version)).ok()?;
+    response.encode(&mut bytes, version).ok()?;
+    if request.request_api_version > DECODED_MAX {
+        // The error code comes before the count of tagged fields, and both are zero.
+        bytes.put_i16(0);
+    }
+    Some(bytes)
 }
 
 fn take(bytes: &mut Bytes, count: usize) -> Option<Bytes> {

@@ -67,8 +67,12 @@ impl Neighbours for One {
         false
     }
 
-    fn may_authorize_by_host(&self) -> bool {
+    fn may_authorize_by_host(&self, _: Option<&Principal>) -> bool {
         self.authorizes_by_host
+    }
+
+    async fn list_brokers(&self) -> Option<kafka_protocol::messages::MetadataResponse> {
+        Some(kafka_protocol::messages::MetadataResponse::default().with_controller_id(3000.into()))
     }
 
     async fn own_entry(&self) -> Option<MetadataResponseBroker> {

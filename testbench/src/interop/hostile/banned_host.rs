@@ -32,11 +32,12 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.check("the controller refuses only the banned host", answered == [0, 3], format_args!("answers: {answered:?}"));
 
     let own = cluster.controllers.voters.0.values().next().cloned().unwrap_or_default();
-    let is_served = is_answered(ATTACKER, &own, &EnvelopeRequest::default(), 0).await;
+    let forwards = async |source| is_answered(source, &own, &EnvelopeRequest::default(), 0).await;
+    let answered = [forwards(ATTACKER).await, forwards(LATER_ATTACKER).await];
     run.check(
-        "it can't pose as a broker at the controllers' own listener",
-        !is_served,
-        format_args!("answered: {is_served}"),
+        "so does its own listener, even for an Envelope",
+        answered == [false, true],
+        format_args!("answered: {answered:?}"),
     );
 
     let ban = change_of_all_brokers(PER_IP_OVERRIDES, "127.0.0.8:0");
@@ -45,7 +46,11 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let follows = eventually(REACTION_MAX, async || {
         [count_answers(ATTACKER, controller).await, count_answers(LATER_ATTACKER, controller).await] == [3, 0]
     });
-    run.check("so does the controller", follows.await, "after a dynamic config has moved the ban to another host");
+    run.check(
+        "the controller follows it too",
+        follows.await,
+        "after a dynamic config has moved the ban to another host",
+    );
     cluster.check_works().await
 }
 

@@ -56,19 +56,21 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let created = create_topic(&mut guest, "by-guest").await;
     let is_refused = created == Ok(TopicAuthorizationFailed.code());
     run.check("a user without rights creates none", is_refused, format_args!("{created:?}"));
+    let brokers =
+        guest.ask(&MetadataRequest::default().with_topics(Some(Vec::new())), 9).await.map(|it| it.brokers.len());
+    run.check("it gets the list of brokers, as librdkafka needs to", brokers == Ok(3), format_args!("{brokers:?}"));
     let listed = guest.ask(&MetadataRequest::default().with_topics(None), 9).await.map(|it| it.topics.len());
-    run.check("no request goes to a broker in the controller's name", listed.is_err(), format_args!("{listed:?}"));
+    let is_closed = listed.is_err() && cluster.controllers.has_logged("request 3 is not served");
+    run.check("no request goes to a broker in the controller's name", is_closed, format_args!("{listed:?}"));
 
     // It has a stale broker epoch, so it changes nothing.
     let of_a_broker = AlterPartitionRequest::default().with_broker_id(1.into());
-    let mut broker = log_in(ADMIN).await.map_err(Failure::failed)?;
-    broker.ask(&of_a_broker, 3).await.map_err(Failure::failed)?;
-
     sleep(TICKET_LIFETIME + CLOCK_SKEW).await;
-    let code = broker.ask(&of_a_broker, 3).await.map(|it| it.error_code);
-    run.check("a broker's connection outlasts its ticket", code.is_ok(), format_args!("{code:?}"));
+    let code = admin.ask(&of_a_broker, 3).await.map(|it| it.error_code);
+    run.check("a broker's requests outlast its ticket", code.is_ok(), format_args!("{code:?}"));
     let created = create_topic(&mut admin, "too-late").await;
-    run.check("the super user's rights end with the ticket", created.is_err(), format_args!("{created:?}"));
+    let has_ended = created.is_err() && cluster.controllers.has_logged("its Kerberos ticket has expired");
+    run.check("the super user's other rights end with the ticket", has_ended, format_args!("{created:?}"));
     let created = create_topic(&mut log_in(ADMIN).await.map_err(Failure::failed)?, "in-time").await;
     run.check("a new ticket brings them back", created == Ok(0), format_args!("{created:?}"));
     cluster.check_works().await
