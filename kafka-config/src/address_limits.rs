@@ -79,9 +79,12 @@ impl AddressLimits {
         if admits_others == self.admits_others() && hosts.keys().all(|host| is_admitted(host) == self.admits(host)) {
             return Vec::new();
         }
-        let exceptions = hosts.into_iter().filter(|(host, _)| is_admitted(host) != admits_others);
-        let entries: Vec<_> =
-            exceptions.map(|(host, limit)| format!("{host}:{}", if admits_others { 0 } else { limit })).collect();
+        // A limit of 0 is kept where the default is 0 too, because it bans the host at more listeners.
+        let entry = |(host, limit): (&str, u32)| match is_admitted(host) {
+            true => (!admits_others).then(|| format!("{host}:{limit}")),
+            false => [self, broker].iter().any(|it| it.hosts().get(host) == Some(&0)).then(|| format!("{host}:0")),
+        };
+        let entries: Vec<_> = hosts.into_iter().filter_map(entry).collect();
         let per_ip = (!admits_others).then(|| format!("{BROKERS_PREFIX}{PER_IP}=0"));
         per_ip.into_iter().chain([format!("{BROKERS_PREFIX}{PER_IP_OVERRIDES}={}", entries.join(","))]).collect()
     }
@@ -105,7 +108,7 @@ mod tests {
             (("", ""), ("10", "a:5, ::1:0"), &["::1:0"]),
             (("", "::1:0"), ("10", "a:5, ::1:0"), &[]),
             (("", "a:0"), ("", "b:0"), &["a:0,b:0"]),
-            (("", "b:0"), ("0", "a:5,b:5"), &["0", "a:5"]),
+            (("", "b:0"), ("0", "a:5,b:5"), &["0", "a:5,b:0"]),
             (("0", "a:9"), ("0", "a:5,b:5"), &[]),
             (("0", "a:9,c:9"), ("0", "a:5,b:5"), &["0", "a:9"]),
             (("0", "a:9"), ("", "b:0"), &[]),

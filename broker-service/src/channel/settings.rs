@@ -36,6 +36,7 @@ use std::fmt;
 use kafka_config::SecurityProtocol;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES};
 use kafka_config::cluster_settings::{ClusterSettings, MismatchKind, compare, how_to_verify};
+use metadata_core::shell_command;
 
 use super::sasl::{OAUTHBEARER, SaslMechanism};
 use crate::kerberos::{GSSAPI, KerberosService};
@@ -457,7 +458,7 @@ fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerSettings) ->
         let mut remedy = format!("set {} in the controllers' configuration file", lines.join(" and "));
         if !broker.static_address_limits.admits_others() {
             remedy.push_str(
-                ", and protect their own listener with a login or a firewall, because the list does not apply there",
+                ", and keep the other hosts from their ports with a firewall unless an authorizer does, because any host may send what brokers send",
             );
         }
         (cause, remedy)
@@ -472,10 +473,16 @@ fn few_connections(broker: &BrokerSettings, _: &ControllerSettings) -> Option<(S
             "every address is limited to {highest} connections or fewer ({PER_IP}), but all clients of a controller count for its \
              address, so that they could use up the connections that the controller needs itself"
         );
+        // Brokers may have different lists, and a list for all would replace them.
+        let present = broker.get(PER_IP_OVERRIDES).map(|list| format!("{list},")).unwrap_or_default();
+        let setting = format!("{PER_IP_OVERRIDES}=[{present}ADDRESS:{RELAYED_CONNECTIONS_MAX}]");
+        let command = shell_command!(
+            "kafka-configs.sh --bootstrap-server BROKER --alter --entity-type brokers --entity-name ID --add-config {}",
+            setting
+        );
         let remedy = format!(
-            "give each controller's address a limit of {RELAYED_CONNECTIONS_MAX}, without a restart: `kafka-configs.sh \
-             --bootstrap-server BROKER --alter --entity-type brokers --entity-default --add-config \
-             '{PER_IP_OVERRIDES}=[ADDRESS:{RELAYED_CONNECTIONS_MAX},..]'`. The list replaces that in the brokers' files, so repeat its entries"
+            "for each such broker run `{command}`, with one entry for the ADDRESS of each controller. It needs no restart, and can \
+             be undone after the last broker's"
         );
         (cause, remedy)
     })

@@ -1,19 +1,23 @@
 //! Finds out whether the brokers keep a client's address out. They can't do that for a client of a controller, because they see
 //! the controller's address, or nothing at all.
 //!
-//! A broker must never be locked out, so the addresses of the brokers' listeners are exempt. Lists of admitted hosts don't apply at
-//! the controllers' own listener, because brokers may reach it from another network.
+//! A broker must never be locked out, and it may reach a controller from an address that it does not advertise. So only a ban that
+//! the operator has written into the controllers' file, and can take out again, closes the connection at once. Lists of admitted hosts
+//! don't apply at the controllers' own listener, where brokers also send clients' requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use futures::future::join_all;
 use kafka_config::address_limits::AddressLimits;
 use metadata_core::image::{ConfigResource, MetadataImage};
 use tokio::net::lookup_host;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
+
+use crate::wire::Ban;
 
 /// How long the addresses of a name are kept, or the fact that it has none.
 const RESOLVED_FOR: Duration = Duration::from_secs(30);
@@ -35,28 +39,31 @@ impl BannedHosts {
         Self { from_files, names: Mutex::default() }
     }
 
-    /// Whether any broker refuses connections from `address`, and it is not a broker's own.
-    pub(super) async fn contains(&self, image: &MetadataImage, address: IpAddr, is_among_brokers: bool) -> bool {
+    /// The ban if any broker refuses connections from `address`, unless a broker advertises it.
+    pub(super) async fn find_ban(&self, image: &MetadataImage, address: IpAddr, is_among_brokers: bool) -> Option<Ban> {
         let address = address.to_canonical();
+        let mut is_refused = false;
         for limits in self.limits_in_effect(image) {
-            let admits_by_default = limits.admits_others() || !is_among_brokers;
-            let exceptions = limits.hosts().into_iter().filter(|(_, limit)| (*limit > 0) != admits_by_default);
-            let is_exception = self.is_any_of(exceptions.map(|(host, _)| host).collect(), address).await;
-            if admits_by_default == is_exception {
-                let endpoints = image.cluster().brokers().flat_map(|(_, broker)| broker.endpoints.values());
-                return !self.is_any_of(endpoints.map(|it| it.host.as_str()).collect(), address).await;
-            }
+            is_refused |= match limits.admits_others() || !is_among_brokers {
+                true => self.is_listed(&limits, address, |limit| limit == 0).await,
+                false => !self.is_listed(&limits, address, |limit| limit > 0).await,
+            };
         }
-        false
+        let advertised = || image.cluster().brokers().flat_map(|(_, broker)| broker.endpoints.values());
+        if !is_refused || self.is_any_of(advertised().map(|it| it.host.as_str()).collect(), address).await {
+            return None;
+        }
+        let is_in_file = self.is_listed(&self.from_files, address, |limit| limit == 0).await;
+        Some(if is_in_file { Ban::Total } else { Ban::AsClient })
+    }
+
+    async fn is_listed(&self, limits: &AddressLimits, address: IpAddr, is_meant: fn(u32) -> bool) -> bool {
+        let hosts = limits.hosts().into_iter().filter(|(_, limit)| is_meant(*limit));
+        self.is_any_of(hosts.map(|(host, _)| host).collect(), address).await
     }
 
     async fn is_any_of(&self, hosts: BTreeSet<&str>, address: IpAddr) -> bool {
-        for host in hosts {
-            if self.resolve(host).await.contains(&address) {
-                return true;
-            }
-        }
-        false
+        join_all(hosts.into_iter().map(|host| self.resolve(host))).await.iter().any(|it| it.contains(&address))
     }
 
     fn limits_in_effect(&self, image: &MetadataImage) -> BTreeSet<AddressLimits> {
@@ -118,14 +125,14 @@ mod tests {
     #[tokio::test]
     async fn an_address_is_banned_if_the_values_in_effect_at_any_broker_keep_it_out() {
         let hosts = BannedHosts::new(AddressLimits::read("", |key| (key == PER_IP_OVERRIDES).then_some("10.0.0.1:0")));
-        // The last one is a broker's. Each is expected to be admitted (a), banned among the brokers (b), or banned everywhere (B).
+        // The last one is a broker's. Each is admitted (a), banned totally (T), or as a client: everywhere (C) or among the brokers (c).
         let addresses = ["10.0.0.1", "::ffff:10.0.0.10", "127.0.0.1", "10.0.9.9"];
         for (dynamic, expected) in [
-            (&[][..], "Baaa"),
-            (&[("", PER_IP_OVERRIDES, "10.0.0.010:0,10.0.9.9:0")], "aBaa"),
-            (&[("1", PER_IP_OVERRIDES, "localhost:0")], "BaBa"),
-            (&[("9", PER_IP_OVERRIDES, "10.0.0.10:0")], "Baaa"),
-            (&[("", PER_IP, "0"), ("", PER_IP_OVERRIDES, "10.0.0.1:5,127.0.0.1:0")], "abBa"),
+            (&[][..], "Taaa"),
+            (&[("", PER_IP_OVERRIDES, "10.0.0.010:0,10.0.9.9:0")], "aCaa"),
+            (&[("1", PER_IP_OVERRIDES, "localhost:0")], "TaCa"),
+            (&[("9", PER_IP_OVERRIDES, "10.0.0.10:0")], "Taaa"),
+            (&[("", PER_IP, "0"), ("", PER_IP_OVERRIDES, "10.0.0.1:5,127.0.0.1:0")], "acCa"),
         ] {
             let mut delta = MetadataDelta::new(&MetadataImage::empty());
             for id in [1, 2] {
@@ -146,9 +153,15 @@ mod tests {
             }
             let image = delta.apply(Position::START, TimestampMs(0));
             for (address, expected) in addresses.into_iter().zip(expected.chars()) {
-                let is_banned = async |is_among| hosts.contains(&image, address.parse().unwrap(), is_among).await;
-                let found = [is_banned(true).await, is_banned(false).await];
-                assert_eq!(found, [expected != 'a', expected == 'B'], "{address}: {dynamic:?}");
+                let ban = async |is_among| hosts.find_ban(&image, address.parse().unwrap(), is_among).await;
+                let found = match [ban(true).await, ban(false).await] {
+                    [None, None] => 'a',
+                    [Some(Ban::Total), Some(Ban::Total)] => 'T',
+                    [Some(Ban::AsClient), Some(Ban::AsClient)] => 'C',
+                    [Some(Ban::AsClient), None] => 'c',
+                    other => panic!("{address}: {other:?}"),
+                };
+                assert_eq!(found, expected, "{address}: {dynamic:?}");
             }
         }
     }

@@ -50,7 +50,8 @@ use crate::error::KafkaError;
 use crate::network::Network;
 use crate::proof::{Acts, Evidence, PartitionNames};
 use crate::wire::{
-    self, Caller, ClientLogin, Forwarded, ListenerLimits, ListenerPort, ListenerSecurity, Request, Response, Service,
+    self, Ban, Caller, ClientLogin, Forwarded, ListenerLimits, ListenerPort, ListenerSecurity, Request, Response,
+    Service,
 };
 use crate::write::MetadataWriter;
 
@@ -473,8 +474,8 @@ impl Service for BrokerService {
         self.admin.allows(caller, &Action::on_cluster(Operation::ClusterAction))
     }
 
-    async fn bans(&self, address: IpAddr, is_among_brokers: bool) -> bool {
-        self.banned_hosts.contains(&self.log.image(), address, is_among_brokers).await
+    async fn find_ban(&self, address: IpAddr, is_among_brokers: bool) -> Option<Ban> {
+        self.banned_hosts.find_ban(&self.log.image(), address, is_among_brokers).await
     }
 }
 

@@ -47,11 +47,20 @@ pub trait Service: Send + Sync + 'static {
     /// full, and their requests don't wait for those of others. It is asked before each request, so it must be cheap.
     fn has_cluster_action(&self, caller: &Caller) -> bool;
 
-    /// Whether a connection from this address is closed at once, because the brokers refuse it too. `is_among_brokers` is true at a
+    /// What a connection from this address may not do, because the brokers refuse the address. `is_among_brokers` is true at a
     /// listener that stands in for one of theirs. By default no address is banned.
-    async fn bans(&self, _address: IpAddr, _is_among_brokers: bool) -> bool {
-        false
+    async fn find_ban(&self, _address: IpAddr, _is_among_brokers: bool) -> Option<Ban> {
+        None
     }
+}
+
+/// What an address that the brokers refuse may not do at a controller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ban {
+    /// Anything but log in and send the requests that only brokers send, because it may be a second address of a broker.
+    AsClient,
+    /// Anything.
+    Total,
 }
 
 /// The transport of a connection.
@@ -69,6 +78,7 @@ pub(super) struct Exchange<'a, S> {
     pub(super) service: &'a dyn Service,
     /// When the Kerberos ticket that the client has logged in with is no longer accepted.
     pub(super) ticket_end: Option<SystemTime>,
+    pub(super) ban: Option<Ban>,
 }
 
 /// A frame that has arrived, without its length.
@@ -100,6 +110,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
         let start = FrameStart::read(&mut self.stream, self.idle_max).await.map_err(|error| error.to_string())?;
         let Some(start) = start else { return Ok(None) };
         let (length, asker) = (start.length, asked_by(&start.key));
+        if matches!(asker, None | Some(Asker::Clients | Asker::Tools)) {
+            self.refuse_if_banned()?;
+        }
         let standing =
             caller.map_or(Standing::Stranger, |it| Standing::of_user(self.service.has_cluster_action(it), asker));
         self.slot.note_request();
@@ -119,6 +132,16 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
         let held = if is_broker { self.lanes.permit(standing, length).await } else { early };
         self.lanes.wait_for_turn(standing).await;
         Ok(Some(Frame { bytes, asker, permit: Permit { standing, _held: held } }))
+    }
+
+    /// Fails, with a line in the security log, if the client's address has any ban.
+    pub(super) fn refuse_if_banned(&self) -> Result<(), String> {
+        if self.ban.is_none() {
+            return Ok(());
+        }
+        let reason = "the brokers allow its address no connection (max.connections.per.ip and its overrides)";
+        tracing::warn!(target: SECURITY_LOG, address = %self.address, "refused a client: {reason}");
+        Err(reason.to_owned())
     }
 
     /// The next request; `None` at the end of the connection.

@@ -85,7 +85,19 @@ fn exchange<'a>(client: &[u8], slot: &'a Slot, lanes: &'a Lanes) -> (Exchange<'a
     let (stream, idle_max) = (scripted_stream(client), ListenerLimits::default().idle_max);
     let principal = Principal::anonymous();
     let caller = Caller { address: CLIENT, principal, token_authenticated: false, client_id: String::new() };
-    (Exchange { stream, address: CLIENT, idle_max, slot, lanes, service: &RefusingService, ticket_end: None }, caller)
+    (
+        Exchange {
+            stream,
+            address: CLIENT,
+            idle_max,
+            slot,
+            lanes,
+            service: &RefusingService,
+            ticket_end: None,
+            ban: None,
+        },
+        caller,
+    )
 }
 
 /// Decodes a frame without its length.

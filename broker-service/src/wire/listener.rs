@@ -10,7 +10,7 @@ use metadata_core::foreign_text::SECURITY_LOG;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 
-use super::connection::{Caller, Exchange, Service, Stream, converse};
+use super::connection::{Ban, Caller, Exchange, Service, Stream, converse};
 use super::lanes::Lanes;
 use super::login::OwnLogin;
 use super::relay::{Neighbours, answer_alone, relay};
@@ -170,7 +170,7 @@ async fn accept(mut listener: Box<dyn Listener>, service: Arc<dyn Service>, limi
                 let (service, manner, lanes) = (Arc::clone(&service), manner.clone(), Arc::clone(&lanes));
                 connections.spawn(async move {
                     let (idle_max, service) = (limits.idle_max, &*service);
-                    let exchange = Exchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service, ticket_end: None };
+                    let exchange = Exchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service, ticket_end: None, ban: None };
                     tokio::select! {
                         ended = serve(exchange, &manner) => if let Err(reason) = ended {
                             tracing::info!(%address, reason, "closed a connection");
@@ -193,12 +193,11 @@ async fn accept(mut listener: Box<dyn Listener>, service: Arc<dyn Service>, limi
 }
 
 /// Returns why the connection ended, if it did not end normally.
-async fn serve(exchange: Exchange<'_, Box<dyn Stream>>, manner: &Manner) -> Result<(), String> {
+async fn serve(mut exchange: Exchange<'_, Box<dyn Stream>>, manner: &Manner) -> Result<(), String> {
     let address = exchange.address;
-    if exchange.service.bans(address.ip(), manner.among.is_some()).await {
-        let reason = "the brokers allow its address no connection (max.connections.per.ip and its overrides)";
-        tracing::warn!(target: SECURITY_LOG, %address, "refused a connection: {reason}");
-        return Ok(());
+    exchange.ban = exchange.service.find_ban(address.ip(), manner.among.is_some()).await;
+    if exchange.ban == Some(Ban::Total) {
+        return exchange.refuse_if_banned();
     }
     let caller = |principal| Caller { address, principal, token_authenticated: false, client_id: String::new() };
     #[cfg(feature = "tls")]

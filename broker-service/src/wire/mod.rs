@@ -22,7 +22,7 @@ mod subject;
 mod tls;
 
 pub use api::{APIS, Api, Request, Response, advertised};
-pub use connection::{Caller, Service, Stream};
+pub use connection::{Ban, Caller, Service, Stream};
 pub(crate) use envelope::Forwarded;
 pub use frame::REQUEST_BYTES_MAX;
 pub(crate) use frame::framed;

@@ -243,6 +243,10 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             caller.token_authenticated = false;
             return answer_alone(exchange, caller, versions, neighbours).await;
         }
+        if asker != Some(Asker::Anybody) {
+            // Consumers send Fetch too, which has counted as a request of brokers up to here.
+            exchange.refuse_if_banned()?;
+        }
         if has_assumed_versions {
             // A broker that has come since may not support the version that the client has chosen.
             return Ok(());

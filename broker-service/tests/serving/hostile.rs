@@ -8,7 +8,9 @@ use kafka_protocol::messages::{
     ProduceRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use metadata_core::image::ConfigResourceType;
 use metadata_core::log::MetadataLog as _;
+use metadata_core::record::ConfigRecord;
 use tokio::io::AsyncWriteExt as _;
 
 use crate::brokers::{fetch, joined, registration};
@@ -157,4 +159,26 @@ async fn a_host_that_the_brokers_ban_gets_no_answer_to_any_request() {
         client.raw(&golden_frames(api)[0]).await;
         assert!(client.is_closed().await, "{}", api.name);
     }
+}
+
+/// The address may be the second one of a broker, which must go on working, and be able to forward the end of the ban.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_that_a_dynamic_config_bans_can_only_log_in_and_send_what_brokers_send() {
+    let served = Served::start().await;
+    let ban = ConfigRecord {
+        resource_type: ConfigResourceType::Broker.code(),
+        name: PER_IP_OVERRIDES.into(),
+        value: Some("127.0.0.1:0".into()),
+        ..Default::default()
+    };
+    served.append(vec![ban.into()]).await;
+    let mut answered = Vec::new();
+    for api in APIS {
+        let mut client = served.client().await;
+        client.raw(&golden_frames(api)[0]).await;
+        answered.extend(client.frame().await.map(|_| api.name));
+    }
+    let expected = "Fetch ControlledShutdown SaslHandshake ApiVersions SaslAuthenticate AlterPartition Envelope FetchSnapshot \
+                    BrokerRegistration BrokerHeartbeat AllocateProducerIds AssignReplicasToDirs";
+    assert_eq!(answered.join(" "), expected);
 }

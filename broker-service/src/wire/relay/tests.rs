@@ -123,8 +123,16 @@ impl Client {
             let address = "127.0.0.1:9".parse().unwrap();
             let (slot, _) = connection_slots::Slots::new(1, 1).take([127, 0, 0, 1].into()).unwrap();
             let (idle_max, lanes) = (Duration::from_secs(9), &Lanes::default());
-            let exchange =
-                Exchange { stream: there, address, idle_max, slot: &slot, lanes, service: &*service, ticket_end: None };
+            let exchange = Exchange {
+                stream: there,
+                address,
+                idle_max,
+                slot: &slot,
+                lanes,
+                service: &*service,
+                ticket_end: None,
+                ban: None,
+            };
             let caller = Caller {
                 address,
                 principal: Principal::anonymous(),
