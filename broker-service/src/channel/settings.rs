@@ -482,7 +482,7 @@ fn few_connections(broker: &BrokerSettings, _: &ControllerSettings) -> Option<(S
         );
         let remedy = format!(
             "for each such broker run `{command}`, with one entry for the ADDRESS of each controller. It needs no restart, and can \
-             be undone after the last broker's"
+             be undone once the last broker runs in KRaft mode"
         );
         (cause, remedy)
     })
