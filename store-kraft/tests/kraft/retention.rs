@@ -232,13 +232,15 @@ async fn a_damaged_snapshot_that_the_log_cannot_replace_is_refused_by_name() {
         options.cache = true;
         options
     };
-    let log = KraftLog::open(with_cache()).await.unwrap();
+    let log = KraftLog::open(small(dir.path())).await.unwrap();
     let epoch = epoch(&log).await;
     for _ in 0..2 {
         append_mebibytes(&log, epoch, 9).await;
         log.snapshot().await.unwrap();
     }
     log.shutdown().await.unwrap();
+    // Now the cache has the newest image, so the controller itself would not need a snapshot.
+    KraftLog::open(with_cache()).await.unwrap().shutdown().await.unwrap();
     let files = std::fs::read_dir(dir.path().join("__cluster_metadata-0")).unwrap().map(|it| it.unwrap().path());
     for snapshot in files.filter(|path| path.extension().is_some_and(|it| it == "checkpoint")) {
         std::fs::write(snapshot, b"damaged").unwrap();

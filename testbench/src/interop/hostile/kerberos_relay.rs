@@ -18,7 +18,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, timeout};
 
 use super::secured_cluster::CONTROLLER;
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, topic_name};
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, topic_name};
 use crate::interop::issuer::{ADMIN, GUEST, IMPOSTOR, Kdc};
 use crate::interop::lab::port;
 use crate::kafka::Properties;
@@ -35,13 +35,15 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         BrokerConnection::open(&endpoint, &security.with_kerberos(&kdc.login_of(user), "kafka")?, NodeId::NONE).await
     };
 
+    let logs = async |text: &str| eventually(REACTION_MAX, async || cluster.controllers.has_logged(text)).await;
+
     let mut admin = log_in(ADMIN).await.map_err(Failure::failed)?;
     let created = create_topic(&mut admin, "by-admin").await;
     run.check("the super user creates a topic", created == Ok(0), format_args!("{created:?}"));
     let replayed =
         recorder.replay(&endpoint).await.map_err(|error| Failure::failed("a replay fails").because(&error))?;
     let is_refused = replayed.contains("login is refused") && !replayed.contains("by-admin");
-    let is_logged = cluster.controllers.has_logged("the message is a replay");
+    let is_logged = logs("the message is a replay").await;
     run.check(
         "a recording of that connection is refused",
         is_refused && is_logged,
@@ -60,7 +62,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         guest.ask(&MetadataRequest::default().with_topics(Some(Vec::new())), 9).await.map(|it| it.brokers.len());
     run.check("it gets the list of brokers, as librdkafka needs to", brokers == Ok(3), format_args!("{brokers:?}"));
     let listed = guest.ask(&MetadataRequest::default().with_topics(None), 9).await.map(|it| it.topics.len());
-    let is_closed = listed.is_err() && cluster.controllers.has_logged("request 3 is not served");
+    let is_closed = listed.is_err() && logs("request 3 is not served").await;
     run.check("no request goes to a broker in the controller's name", is_closed, format_args!("{listed:?}"));
 
     // It has a stale broker epoch, so it changes nothing.
@@ -69,7 +71,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let code = admin.ask(&of_a_broker, 3).await.map(|it| it.error_code);
     run.check("a broker's requests outlast its ticket", code.is_ok(), format_args!("{code:?}"));
     let created = create_topic(&mut admin, "too-late").await;
-    let has_ended = created.is_err() && cluster.controllers.has_logged("its Kerberos ticket has expired");
+    let has_ended = created.is_err() && logs("its Kerberos ticket has expired").await;
     run.check("the super user's other rights end with the ticket", has_ended, format_args!("{created:?}"));
     let created = create_topic(&mut log_in(ADMIN).await.map_err(Failure::failed)?, "in-time").await;
     run.check("a new ticket brings them back", created == Ok(0), format_args!("{created:?}"));
