@@ -3,6 +3,7 @@
 //! A limit of 0 for one host bans it, and a default of 0 admits only the hosts that have their own limit.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// The limit for addresses that have none of their own.
 pub const PER_IP: &str = "max.connections.per.ip";
@@ -60,8 +61,23 @@ impl AddressLimits {
 
     /// The most connections that any address may have.
     pub fn highest(&self) -> u32 {
-        let by_default = self.per_ip.as_deref().and_then(|count| count.parse().ok()).unwrap_or(u32::MAX);
-        self.hosts().into_values().fold(by_default, u32::max)
+        self.hosts().into_values().fold(self.default_limit(), u32::max)
+    }
+
+    /// The lowest limit of a host with these `addresses`. An entry with its `name` stands for all of them.
+    pub fn limit_of(&self, name: &str, addresses: &[IpAddr]) -> u32 {
+        let hosts = self.hosts();
+        let of_address = |address: &IpAddr| {
+            let entry = hosts.iter().find(|(host, _)| parse_address(host) == Some(*address));
+            entry.map(|(_, limit)| *limit)
+        };
+        // It is unknown which of its addresses the host connects from, but one with an entry is the likely one.
+        let entries = addresses.iter().filter_map(of_address).chain(hosts.get(name).copied());
+        entries.min().unwrap_or_else(|| self.default_limit())
+    }
+
+    fn default_limit(&self) -> u32 {
+        self.per_ip.as_deref().and_then(|count| count.parse().ok()).unwrap_or(u32::MAX)
     }
 
     /// Hosts are compared as they are written.
@@ -87,6 +103,15 @@ impl AddressLimits {
         let entries: Vec<_> = hosts.into_iter().filter_map(entry).collect();
         let per_ip = (!admits_others).then(|| format!("{BROKERS_PREFIX}{PER_IP}=0"));
         per_ip.into_iter().chain([format!("{BROKERS_PREFIX}{PER_IP_OVERRIDES}={}", entries.join(","))]).collect()
+    }
+}
+
+/// The address in an entry; `None` if it has a name. Java reads `127.0.0.010` as decimal, and the system's resolver would read it as octal.
+pub fn parse_address(host: &str) -> Option<IpAddr> {
+    let octets: Option<Vec<u8>> = host.split('.').map(|part| part.parse().ok()).collect();
+    match octets.and_then(|octets| <[u8; 4]>::try_from(octets).ok()) {
+        Some(octets) => Some(Ipv4Addr::from(octets).into()),
+        None => host.trim_matches(['[', ']']).parse::<IpAddr>().ok().map(|it| it.to_canonical()),
     }
 }
 

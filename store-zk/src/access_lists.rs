@@ -15,14 +15,14 @@ use crate::client::config::ZkClientConfig;
 use crate::client::{AclEntry, Permissions, ZkAcl, ZkConnector, ZkSession};
 use crate::error::connect_error;
 use crate::read::{BulkReader, ReadCounters};
-use crate::znode::path::{self, Place, ROOTS};
+use crate::znode::path::{self, BROKER_IDS, Place, ROOTS};
 
 /// How many topics, users and so on have their znodes listed together.
 const TREES_AT_ONCE: usize = 100;
 
 /// Containers in which controllers never create anything.
 const NOT_WRITTEN: [&str; 7] = [
-    "/brokers/ids",
+    BROKER_IDS,
     "/brokers/seqid",
     "/cluster",
     "/consumers",
@@ -56,6 +56,8 @@ pub struct AccessLists {
     pub locked: BTreeMap<String, Znodes>,
     /// The znodes that only an authenticated identity may write, as brokers create them with `zookeeper.set.acl`.
     pub owned: Option<Znodes>,
+    /// Whether every client of ZooKeeper may register a broker in `/brokers/ids`.
+    pub anyone_may_register: bool,
 }
 
 impl AccessLists {
@@ -124,6 +126,10 @@ impl AccessLists {
     }
 
     fn judge(&mut self, path: &str, acl: &ZkAcl, known: &[(&str, &str)]) {
+        if path == BROKER_IDS {
+            let is_open = |entry: &AclEntry| entry.scheme == "world" && entry.permissions.contains(Permissions::CREATE);
+            self.anyone_may_register = acl.entries().iter().any(is_open);
+        }
         if !is_written(path) {
             return;
         }
@@ -236,6 +242,18 @@ mod tests {
     }
 
     #[test]
+    fn the_list_of_brokers_is_open_if_the_world_may_create_children() {
+        for (permissions, is_open) in
+            [(Permissions::ALL, true), (Permissions::CREATE, true), (Permissions::READ, false)]
+        {
+            let mut lists = AccessLists::default();
+            let acl = ZkAcl::new(vec![entry(Permissions::ALL, "sasl", "kafka"), entry(permissions, "world", "anyone")]);
+            lists.judge(BROKER_IDS, &acl, &[]);
+            assert_eq!(lists.anyone_may_register, is_open, "{permissions:?}");
+        }
+    }
+
+    #[test]
     fn who_may_write_is_read_from_the_list() {
         let all = |scheme, id| entry(Permissions::ALL, scheme, id);
         let read = entry(Permissions::READ, "world", "anyone");
@@ -281,8 +299,11 @@ mod tests {
         let found = Znodes { first: "/brokers/topics/new".to_owned(), count: 2 };
         assert_eq!(found.to_string(), "/brokers/topics/new and 1 more znodes");
         let locked = BTreeMap::from([("sasl:kafka".to_owned(), found.clone())]);
-        assert_eq!(judged(&znodes, &stranger), AccessLists { locked, owned: Some(found.clone()) });
-        assert_eq!(judged(&znodes, &kafka), AccessLists { locked: BTreeMap::new(), owned: Some(found) });
+        assert_eq!(
+            judged(&znodes, &stranger),
+            AccessLists { locked, owned: Some(found.clone()), ..AccessLists::default() }
+        );
+        assert_eq!(judged(&znodes, &kafka), AccessLists { owned: Some(found), ..AccessLists::default() });
     }
 
     /// The result doesn't depend on how much is read at a time.

@@ -21,9 +21,6 @@ use crate::wire::Stream;
 /// A listener that takes longer counts as not answering.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 
-/// No answer is larger.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
-
 /// No broker offers this mechanism: it responds with those that it does offer (`SaslServerAuthenticator`).
 const NO_MECHANISM: &str = "NONE";
 
@@ -80,13 +77,13 @@ impl ListenerAnswer {
         let tcp = network.connect(&endpoint.host, endpoint.port).await?;
         let stream = if protocol.tls { self.over_tls(tcp, &endpoint.host).await? } else { tcp };
         let mut link = Link::new(stream);
-        let versions = link.ask(&ApiVersionsRequest::default(), 0, NodeId::NONE, ANSWER_BYTES_MAX).await?;
+        let versions = link.ask(&ApiVersionsRequest::default(), 0, NodeId::NONE).await?;
         if let Some(error) = KafkaError::of_code(versions.error_code) {
             return Err(Trouble::Passing(format!("it responds to ApiVersions with {error}")));
         }
         if protocol.sasl {
             let request = SaslHandshakeRequest::default().with_mechanism(text(NO_MECHANISM));
-            let offered = link.ask(&request, 1, NodeId::NONE, ANSWER_BYTES_MAX).await?;
+            let offered = link.ask(&request, 1, NodeId::NONE).await?;
             self.mechanisms = offered.mechanisms.iter().map(ToString::to_string).collect();
         }
         Ok(())

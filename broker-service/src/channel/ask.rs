@@ -6,7 +6,7 @@ use metadata_core::image::Endpoint;
 use metadata_core::uuid::Uuid;
 use migration::propagate::{ControllerMode, Receiver};
 
-use super::connection::{ANSWER_BYTES_MAX, connect};
+use super::connection::connect;
 use super::describe::setting_of;
 use super::link::Link;
 use super::security::ChannelSecurity;
@@ -18,7 +18,6 @@ const WHOLE_CLUSTER_BYTES_MAX: usize = 256 << 20;
 pub struct BrokerConnection {
     link: Link,
     own: NodeId,
-    response_bytes_max: usize,
 }
 
 impl BrokerConnection {
@@ -35,14 +34,15 @@ impl BrokerConnection {
             endpoint: Some(endpoint.clone()),
         };
         let link = connect(&receiver, security, own).await.map_err(|trouble| trouble.to_string())?;
-        Ok(Self { link, own, response_bytes_max: ANSWER_BYTES_MAX })
+        Ok(Self { link, own })
     }
 
     /// Accepts responses of up to 256 MiB in place of 16 MiB. Decoding takes up to twenty times that, so don't use it for a broker
     /// whose address comes from ZooKeeper, where any client may have written it.
     #[must_use]
-    pub fn with_large_responses(self) -> Self {
-        Self { response_bytes_max: WHOLE_CLUSTER_BYTES_MAX, ..self }
+    pub fn with_large_responses(mut self) -> Self {
+        self.link.partitions_bytes_max = WHOLE_CLUSTER_BYTES_MAX;
+        self
     }
 
     /// Sends one request. After an error the connection can't be used any more.
@@ -54,7 +54,7 @@ impl BrokerConnection {
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        self.link.ask(request, version, self.own, self.response_bytes_max).await.map_err(|trouble| trouble.to_string())
+        self.link.ask(request, version, self.own).await.map_err(|trouble| trouble.to_string())
     }
 
     /// The effective value of a setting of broker `id`, which is the one at the other end; `None` if the broker does
@@ -76,7 +76,7 @@ impl BrokerConnection {
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        let answers = self.link.ask_often(request, count, version, self.own, self.response_bytes_max).await;
+        let answers = self.link.ask_often(request, count, version, self.own).await;
         answers.map_err(|trouble| trouble.to_string())
     }
 }

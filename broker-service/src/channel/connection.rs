@@ -21,9 +21,6 @@ use super::trouble::{Pauses, Trouble, Troubles};
 use crate::convert::broker;
 use crate::error::KafkaError;
 
-/// None of the expected responses is larger.
-pub(super) const ANSWER_BYTES_MAX: usize = 16 << 20;
-
 /// Requests of at least this many bytes are sent by turns: see [`Turns`].
 const LARGE: usize = 1 << 20;
 
@@ -162,7 +159,7 @@ async fn connect_to_registered_run(
 /// There is no response, or the controller is not authorized, which Kafka checks first (`KafkaApis.handleStopReplicaRequest`).
 pub(super) async fn stop_nothing(link: &mut Link, request: StopReplicaRequest, own: NodeId) -> Result<i16, Trouble> {
     let (request, version) = (request.with_controller_id(broker(own)), propagate::StopReplicaRequest::VERSION);
-    let code = link.ask(&request, version, own, ANSWER_BYTES_MAX).await?.error_code;
+    let code = link.ask(&request, version, own).await?.error_code;
     allowed(code).map(|()| code)
 }
 
@@ -187,7 +184,7 @@ async fn answered(
     let codes = match message {
         Message::LeaderAndIsr(it) => {
             let version = propagate::LeaderAndIsrRequest::VERSION;
-            let answer = link.ask(&leader_and_isr(it), version, own, ANSWER_BYTES_MAX).await?;
+            let answer = link.ask(&leader_and_isr(it), version, own).await?;
             queue.note_offline_replicas(it, &answer);
             of_other_topics = topic_ids::of_other_topics(&answer, it);
             if let Some(reason) = &of_other_topics {
@@ -203,7 +200,7 @@ async fn answered(
             let version = propagate::UpdateMetadataRequest::VERSION;
             let body = encoded.body_for(*stamp).await?;
             let turn = turns.of(&body).await;
-            let answer = link.ask_encoded::<UpdateMetadataRequest>(&body, turn, version, own, ANSWER_BYTES_MAX);
+            let answer = link.ask_encoded::<UpdateMetadataRequest>(&body, turn, version, own);
             vec![answer.await?.error_code]
         }
         Message::StopReplica(it) => delete(to, link, it).await?,

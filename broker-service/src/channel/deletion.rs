@@ -19,7 +19,6 @@ use kafka_protocol::messages::{LeaderAndIsrRequest, LeaderAndIsrResponse};
 use metadata_core::id::{NodeId, TopicId};
 use migration::propagate::{self, RequestType, StopReplicaPartition, StopReplicaRequest, TopicStates};
 
-use super::connection::ANSWER_BYTES_MAX;
 use super::link::Link;
 use super::requests::{leader_and_isr, stop_replica};
 use super::topic_ids::list;
@@ -37,7 +36,7 @@ pub(super) async fn delete(from: NodeId, link: &mut Link, request: &StopReplicaR
     while !unasked.is_empty() {
         let (asked, later) = each_name_once(unasked);
         let version = propagate::LeaderAndIsrRequest::VERSION;
-        let answer = link.ask(&question(request, &asked), version, own, ANSWER_BYTES_MAX).await?;
+        let answer = link.ask(&question(request, &asked), version, own).await?;
         if answer.error_code != 0 {
             // The error concerns the whole request, and StopReplica would get the same one.
             return Ok(vec![answer.error_code]);
@@ -59,7 +58,7 @@ pub(super) async fn delete(from: NodeId, link: &mut Link, request: &StopReplicaR
     }
     let request = StopReplicaRequest { stamp: request.stamp, topics: confirmed };
     let version = propagate::StopReplicaRequest::VERSION;
-    let answer = link.ask(&stop_replica(&request), version, own, ANSWER_BYTES_MAX).await?;
+    let answer = link.ask(&stop_replica(&request), version, own).await?;
     Ok(std::iter::once(answer.error_code).chain(answer.partition_errors.iter().map(|it| it.error_code)).collect())
 }
 

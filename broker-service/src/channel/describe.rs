@@ -15,7 +15,6 @@ use metadata_core::image::Endpoint;
 use tokio::time::timeout;
 
 use super::ask::ask_broker;
-use super::connection::ANSWER_BYTES_MAX;
 use super::link::Link;
 use super::security::ChannelSecurity;
 use super::settings::{BrokerSettings, Objection, Unfit};
@@ -85,7 +84,7 @@ fn origin(source: i8) -> Option<Origin> {
 /// Sends the request over an existing connection. A denied response does not mean that the controller was refused: it
 /// has authenticated, so retrying soon can't lock its account.
 pub(super) async fn settings_of(link: &mut Link, own: NodeId, id: NodeId) -> Result<BrokerSettings, Trouble> {
-    let answer = link.ask(&request(id), VERSION, own, ANSWER_BYTES_MAX).await?;
+    let answer = link.ask(&request(id), VERSION, own).await?;
     described(&answer.results).map_err(|objection| Trouble::Passing(objection.to_string()))
 }
 
@@ -98,9 +97,26 @@ pub(super) async fn setting_of(
 ) -> Result<Option<String>, Trouble> {
     let mut request = request(id);
     request.resources.iter_mut().for_each(|resource| resource.configuration_keys = Some(vec![text(name)]));
-    let answer = link.ask(&request, VERSION, own, ANSWER_BYTES_MAX).await?;
+    let answer = link.ask(&request, VERSION, own).await?;
     let mut configs = answer.results.iter().flat_map(|result| &result.configs);
     Ok(configs.find(|config| config.name.as_str() == name).and_then(|config| Some(config.value.as_ref()?.to_string())))
+}
+
+/// Logs in at `endpoint`, and asks for a setting of broker `id`. Any other broker answers that with an error.
+///
+/// # Errors
+/// The login has failed, or the response is not that broker's.
+pub(crate) async fn verify_broker_id(
+    endpoint: &Endpoint,
+    id: NodeId,
+    security: &ChannelSecurity,
+) -> Result<(), Trouble> {
+    let mut link = security.towards(endpoint).map_err(Trouble::Refused)?.connect(NodeId::NONE).await?;
+    link.patience = ASKED_WITHIN;
+    match setting_of(&mut link, NodeId::NONE, id, "inter.broker.protocol.version").await? {
+        Some(_) => Ok(()),
+        None => Err(Trouble::Refused(format!("{}:{} does not answer for that id", endpoint.host, endpoint.port))),
+    }
 }
 
 /// Reads the configuration of broker `id`, which listens at this address, and nothing else. The inner result is the

@@ -11,7 +11,6 @@ use metadata_core::metadata_version::MetadataVersion;
 use tokio::time::timeout;
 
 use super::ask::ask_broker;
-use super::connection::ANSWER_BYTES_MAX;
 use super::link::Link;
 use super::security::ChannelSecurity;
 use super::trouble::Trouble;
@@ -84,7 +83,7 @@ pub async fn ask_if_followable(address: &BrokerListener, metadata: MetadataVersi
 
 /// Asks a broker which requests it supports.
 pub(super) async fn can_follow(link: &mut Link, own: NodeId, metadata: MetadataVersion) -> Result<(), Trouble> {
-    let answer = link.ask(&ApiVersionsRequest::default(), API_VERSIONS_VERSION, own, ANSWER_BYTES_MAX).await?;
+    let answer = link.ask(&ApiVersionsRequest::default(), API_VERSIONS_VERSION, own).await?;
     if answer.error_code != 0 {
         return Err(Trouble::Passing(format!("it responds to ApiVersions with error {}", answer.error_code)));
     }

@@ -7,16 +7,13 @@ use metadata_core::id::NodeId;
 use super::link::Link;
 use crate::wire::fuzzing::scripted_stream;
 
-/// Fuzzers make no longer inputs.
-const RESPONSE_BYTES_MAX: usize = 64 << 10;
-
 /// Sends the request with this API `key`, if it is one that controllers send, and reads `response`, which begins with its length.
 pub async fn read_response(key: i16, version: i16, response: &[u8]) {
     let mut link = Link::new(scripted_stream(response));
     macro_rules! ask {
         ($($request:ident),+) => {
             $(if key == $request::KEY && ($request::VERSIONS.min..=$request::VERSIONS.max).contains(&version) {
-                drop(link.ask(&$request::default(), version, NodeId(3000), RESPONSE_BYTES_MAX).await);
+                drop(link.ask(&$request::default(), version, NodeId(3000)).await);
             })+
         };
     }

@@ -21,8 +21,14 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(30);
 /// A broker that takes longer than this to receive a request gives up its turn, so that others need not wait.
 const TURN_MAX: Duration = Duration::from_secs(5);
 
+/// The default for responses that have an entry for each partition.
+const PARTITIONS_BYTES_MAX: usize = 16 << 20;
+
 /// The largest of the other responses has all settings of a broker, in about 100 KiB.
 const SMALL_RESPONSE_BYTES_MAX: usize = 2 << 20;
+
+/// A step of a login has a few hundred bytes.
+const SASL_RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 pub(super) struct Link {
     stream: Box<dyn Stream>,
@@ -31,29 +37,31 @@ pub(super) struct Link {
     pub(super) good_until: Option<Instant>,
     /// How long to wait for a response.
     pub(super) patience: Duration,
+    /// The limit for responses that have an entry for each partition.
+    pub(super) partitions_bytes_max: usize,
 }
 
 impl Link {
     pub(super) fn new(stream: Box<dyn Stream>) -> Self {
-        Self { stream, correlation_id: 0, good_until: None, patience: ANSWERED_WITHIN }
+        Self {
+            stream,
+            correlation_id: 0,
+            good_until: None,
+            patience: ANSWERED_WITHIN,
+            partitions_bytes_max: PARTITIONS_BYTES_MAX,
+        }
     }
 
-    /// Sends a request, and reads the response, which may have at most `bytes_max` bytes.
+    /// Sends a request, and reads the response.
     ///
     /// # Errors
     /// No response arrived in time, or it can't be read. The connection can't be used any more.
-    pub(super) async fn ask<R>(
-        &mut self,
-        request: &R,
-        version: i16,
-        own: NodeId,
-        bytes_max: usize,
-    ) -> Result<R::Response, Trouble>
+    pub(super) async fn ask<R>(&mut self, request: &R, version: i16, own: NodeId) -> Result<R::Response, Trouble>
     where
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        let mut answers = self.ask_often(request, 1, version, own, bytes_max).await?;
+        let mut answers = self.ask_often(request, 1, version, own).await?;
         answers.pop().ok_or_else(|| Trouble::Passing("it sent no response".to_owned()))
     }
 
@@ -67,7 +75,6 @@ impl Link {
         count: usize,
         version: i16,
         own: NodeId,
-        bytes_max: usize,
     ) -> Result<Vec<R::Response>, Trouble>
     where
         R: Request,
@@ -89,7 +96,7 @@ impl Link {
             for _ in 0..count {
                 let correlation_id =
                     first.wrapping_add(i32::try_from(answers.len()).unwrap_or(i32::MAX)).wrapping_add(1);
-                answers.push(answered::<R>(self.read(limit_for::<R>(bytes_max)).await?, version, correlation_id)?);
+                answers.push(answered::<R>(self.read::<R>().await?, version, correlation_id)?);
             }
             Ok(answers)
         };
@@ -104,7 +111,6 @@ impl Link {
         turn: Option<SemaphorePermit<'_>>,
         version: i16,
         own: NodeId,
-        bytes_max: usize,
     ) -> Result<R::Response, Trouble>
     where
         R: Request,
@@ -134,7 +140,7 @@ impl Link {
                 }
             };
             self.unless_refused(written).await?;
-            Ok(answered::<R>(self.read(limit_for::<R>(bytes_max)).await?, version, self.correlation_id)?)
+            Ok(answered::<R>(self.read::<R>().await?, version, self.correlation_id)?)
         };
         in_time::<R, _>(patience, asked).await
     }
@@ -148,22 +154,29 @@ impl Link {
     }
 
     /// Reads a response, without its length.
-    async fn read(&mut self, bytes_max: usize) -> Result<Bytes, Trouble> {
-        let length = self.stream.read_i32().await?;
-        let length = usize::try_from(length).ok().filter(|length| *length <= bytes_max);
-        let length = length.ok_or_else(|| "its response is larger than any valid one".to_owned())?;
-        let mut bytes = vec![0; length];
-        self.stream.read_exact(&mut bytes).await?;
+    async fn read<R: Request>(&mut self) -> Result<Bytes, Trouble> {
+        let length = self.stream.read_u32().await?;
+        if length as usize > self.limit_for::<R>() {
+            return Err("its response is larger than any valid one".to_owned().into());
+        }
+        // The buffer grows with what arrives, not with what is announced.
+        let mut bytes = Vec::new();
+        if (&mut self.stream).take(length.into()).read_to_end(&mut bytes).await? < length as usize {
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+        }
         Ok(bytes.into())
     }
-}
 
-/// Only responses with an entry for each partition may be large. Decoding takes up to twenty times their size.
-fn limit_for<R: Request>(bytes_max: usize) -> usize {
-    use ApiKey::{Fetch, LeaderAndIsr, Metadata, OffsetForLeaderEpoch, StopReplica};
-    match ApiKey::try_from(R::KEY) {
-        Ok(Fetch | LeaderAndIsr | Metadata | OffsetForLeaderEpoch | StopReplica) => bytes_max,
-        _ => bytes_max.min(SMALL_RESPONSE_BYTES_MAX),
+    /// Decoding a response takes up to twenty times its size.
+    fn limit_for<R: Request>(&self) -> usize {
+        use ApiKey::{
+            Fetch, LeaderAndIsr, Metadata, OffsetForLeaderEpoch, SaslAuthenticate, SaslHandshake, StopReplica,
+        };
+        match ApiKey::try_from(R::KEY) {
+            Ok(Fetch | LeaderAndIsr | Metadata | OffsetForLeaderEpoch | StopReplica) => self.partitions_bytes_max,
+            Ok(SaslHandshake | SaslAuthenticate) => SASL_RESPONSE_BYTES_MAX,
+            _ => SMALL_RESPONSE_BYTES_MAX,
+        }
     }
 }
 
@@ -254,8 +267,8 @@ mod tests {
         };
         let is_too_large = |trouble: Trouble| trouble.to_string().contains("larger than any valid one");
         let settings = DescribeConfigsRequest::default();
-        assert!(is_too_large(announcing().ask(&settings, 1, NodeId(1), usize::MAX).await.unwrap_err()));
+        assert!(is_too_large(announcing().ask(&settings, 1, NodeId(1)).await.unwrap_err()));
         let topics = MetadataRequest::default();
-        assert!(!is_too_large(announcing().ask(&topics, VERSION, NodeId(1), usize::MAX).await.unwrap_err()));
+        assert!(!is_too_large(announcing().ask(&topics, VERSION, NodeId(1)).await.unwrap_err()));
     }
 }

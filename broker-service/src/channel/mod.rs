@@ -52,6 +52,7 @@ pub use self::answers::{ListenerAnswer, try_listener};
 pub use self::ask::{BrokerConnection, ask_broker};
 use self::connection::{Turns, deliver};
 pub use self::delivery::{Deliveries, Delivery, Unanswered};
+pub(crate) use self::describe::verify_broker_id;
 pub use self::describe::{describe_broker, describe_broker_at, started_with};
 use self::encoded::Encodings;
 pub use self::end_offsets::{PartitionName, read_end_offsets};
@@ -65,8 +66,8 @@ pub use self::security::{BrokerFiles, ChannelSecurity, IdentityFiles};
 pub use self::settings::{
     BrokerSettings, ControllerSettings, KNOWN_AUTHORIZERS, Objection, Unfit, contradicted, objections,
 };
-pub(crate) use self::trouble::Trouble;
 use self::trouble::Troubles;
+pub(crate) use self::trouble::{Pauses, Trouble};
 
 /// The most requests that wait for one broker; an empty queue accepts any number. While a broker is busy with them,
 /// changes accumulate.

@@ -32,9 +32,10 @@ mod kerberos;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 
 use kafka_config::SecurityProtocol;
-use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES};
+use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES, parse_address};
 use kafka_config::cluster_settings::{ClusterSettings, MismatchKind, compare, how_to_verify};
 use metadata_core::shell_command;
 
@@ -121,6 +122,12 @@ impl BrokerSettings {
         Self { effective, cluster: ClusterSettings::of_file(given), static_address_limits }
     }
 
+    /// With the values that the broker hides, as far as its file has them.
+    #[must_use]
+    pub fn revealed_by(self, file: &ClusterSettings) -> Self {
+        Self { cluster: self.cluster.revealed_by(file), ..self }
+    }
+
     fn get(&self, key: &str) -> Option<&str> {
         self.effective.get(key).map(String::as_str)
     }
@@ -144,6 +151,18 @@ impl BrokerSettings {
     /// `min.insync.replicas`, which applies to topics without a value of their own.
     pub fn min_in_sync(&self) -> Option<usize> {
         self.get(MIN_IN_SYNC)?.parse().ok()
+    }
+
+    /// The limits for single addresses that are in effect, dynamic ones too.
+    fn address_limits(&self) -> AddressLimits {
+        AddressLimits::read("", |key| self.get(key))
+    }
+
+    /// Whether it takes a login and an ACL to send what brokers send to each other.
+    fn protects_requests_of_brokers(&self) -> bool {
+        let listener = self.inter_broker_listener();
+        self.get(AUTHORIZER).is_some()
+            && (self.protocol_of(&listener).is_some_and(|it| it.sasl) || self.has_mtls_at(&listener))
     }
 
     /// The security protocol of the listener with this name; `None` if it is not configured.
@@ -188,6 +207,8 @@ pub struct ControllerSettings {
     pub own_listener: String,
     /// The listeners for which their file has a keytab, by name in upper case.
     pub kerberos: BTreeMap<String, KerberosService>,
+    /// The hosts at which brokers find them, each with its addresses. Empty if they are not known yet.
+    pub hosts: BTreeMap<String, Vec<IpAddr>>,
     /// Their configuration file.
     pub file: BrokerSettings,
     /// The settings in the file of any one broker, which stand for the values that running brokers hide; empty if no
@@ -449,39 +470,54 @@ fn znodes_open(broker: &BrokerSettings, controllers: &ControllerSettings) -> Opt
     })
 }
 
+/// The controllers follow a dynamic ban by themselves, but not for the requests of brokers, because they must not lock a broker
+/// out. Where ACLs don't protect those requests, their file needs that ban too.
 fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
     let ours = AddressLimits::read(BROKERS_PREFIX, |key| controllers.file.get(key));
-    let lines = ours.lines_to_follow(&broker.static_address_limits);
-    (!lines.is_empty()).then(|| {
+    let is_protected = broker.protects_requests_of_brokers();
+    let in_effect = (!is_protected).then(|| broker.address_limits());
+    let mut lists = [&broker.static_address_limits].into_iter().chain(&in_effect);
+    lists.find(|theirs| !ours.lines_to_follow(theirs).is_empty()).map(|theirs| {
+        let lines = ours.lines_to_follow(theirs);
         let cause =
             format!("a limit of 0 in {PER_IP} or its overrides keeps hosts out, but the controllers would serve them");
         let mut remedy = format!("set {} in the controllers' configuration file", lines.join(" and "));
-        if !broker.static_address_limits.admits_others() {
-            remedy.push_str(
-                ", and keep the other hosts from their ports with a firewall unless an authorizer does, because any host may send what brokers send",
-            );
+        if !is_protected && !theirs.admits_others() {
+            remedy.push_str(", and keep the other hosts from their ports with a firewall, because any host may send what brokers send");
         }
         (cause, remedy)
     })
 }
 
-/// The controllers' addresses are not known here, so any host with such a limit is taken for one of them.
-fn few_connections(broker: &BrokerSettings, _: &ControllerSettings) -> Option<(String, String)> {
-    let highest = AddressLimits::read("", |key| broker.get(key)).highest();
-    (highest < RELAYED_CONNECTIONS_MAX).then(|| {
+/// While the controllers' hosts are not known, any host with a high limit is taken for one of them.
+fn few_connections(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
+    let limits = broker.address_limits();
+    let mut hosts: BTreeMap<_, _> =
+        controllers.hosts.iter().map(|(name, addresses)| (name.as_str(), limits.limit_of(name, addresses))).collect();
+    if hosts.is_empty() {
+        hosts.insert("ADDRESS", limits.highest());
+    }
+    hosts.retain(|_, limit| *limit < RELAYED_CONNECTIONS_MAX);
+    hosts.values().min().map(|lowest| {
         let cause = format!(
-            "every address is limited to {highest} connections or fewer ({PER_IP}), but all clients of a controller count for its \
+            "a controller's address is limited to {lowest} connections ({PER_IP}), but all clients of a controller count for its \
              address, so that they could use up the connections that the controller needs itself"
         );
         // Brokers may have different lists, and a list for all would replace them.
-        let present = broker.get(PER_IP_OVERRIDES).map(|list| format!("{list},")).unwrap_or_default();
-        let setting = format!("{PER_IP_OVERRIDES}=[{present}ADDRESS:{RELAYED_CONNECTIONS_MAX}]");
+        let is_replaced = |host: &str| {
+            let has = |name: &str| parse_address(host).is_some_and(|it| controllers.hosts.get(name).is_some_and(|all| all.contains(&it)));
+            hosts.keys().any(|name| *name == host || has(name))
+        };
+        let kept = limits.hosts().into_iter().filter(|(host, _)| !is_replaced(host));
+        let raised = hosts.keys().map(|host| (*host, RELAYED_CONNECTIONS_MAX));
+        let entries: Vec<_> = kept.chain(raised).map(|(host, limit)| format!("{host}:{limit}")).collect();
+        let setting = format!("{PER_IP_OVERRIDES}=[{}]", entries.join(","));
         let command = shell_command!(
             "kafka-configs.sh --bootstrap-server BROKER --alter --entity-type brokers --entity-name ID --add-config {}",
             setting
         );
         let remedy = format!(
-            "for each such broker run `{command}`, with one entry for the ADDRESS of each controller. It needs no restart, and can \
+            "for each such broker run `{command}`, with an entry for each address from which a controller connects. It needs no restart, and can \
              be undone once the last broker runs in KRaft mode"
         );
         (cause, remedy)
@@ -684,6 +720,41 @@ mod tests {
                 // Reasons are joined with "; ", and split there again.
                 assert!(line.contains(part) && !line.contains("; "), "{line}");
             }
+        }
+    }
+
+    #[test]
+    fn the_limit_counts_that_applies_to_a_controllers_own_address() {
+        let hosts = [("c1", "10.0.0.1"), ("c2", "10.0.0.2")].map(|(name, it)| (name.into(), vec![it.parse().unwrap()]));
+        let controllers = ControllerSettings { hosts: hosts.into(), ..ControllerSettings::default() };
+        let advice = |per_ip, overrides: &str| {
+            let broker = BrokerSettings::of([(PER_IP, per_ip), (PER_IP_OVERRIDES, overrides)]);
+            let (_, remedy) = few_connections(&broker, &controllers)?;
+            Some(remedy.split(['[', ']']).nth(1).unwrap().to_owned())
+        };
+        for (per_ip, overrides, expected) in [
+            ("", "other:5", None),
+            ("50", "c1:4000,10.0.0.2:5000", None),
+            ("50", "other:5000", Some("other:5000,c1:4000,c2:4000")),
+            ("50", "c1:4000", Some("c1:4000,c2:4000")),
+            ("", "10.0.0.002:100,other:0", Some("other:0,c2:4000")),
+        ] {
+            assert_eq!(advice(per_ip, overrides).as_deref(), expected, "{per_ip}, {overrides}");
+            assert_eq!(expected.and_then(|followed| advice(per_ip, followed)), None);
+        }
+    }
+
+    #[test]
+    fn a_dynamic_ban_belongs_in_the_controllers_file_unless_a_login_and_acls_protect_the_requests_of_brokers() {
+        for (protocol, authorizer, is_needed) in [
+            ("SASL_PLAINTEXT", KNOWN_AUTHORIZERS[1], false),
+            ("SASL_PLAINTEXT", "", true),
+            ("PLAINTEXT", KNOWN_AUTHORIZERS[1], true),
+        ] {
+            let mut broker = broker(protocol, &[(AUTHORIZER, authorizer), (PER_IP_OVERRIDES, "a:0")]);
+            broker.static_address_limits = AddressLimits::default();
+            let found = bans_not_shared(&broker, &ControllerSettings::default());
+            assert_eq!(found.is_some(), is_needed, "{protocol}, {authorizer}");
         }
     }
 

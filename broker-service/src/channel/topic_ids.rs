@@ -33,7 +33,6 @@ use metadata_core::id::{NodeId, PartitionId, TopicId};
 use migration::propagate::LeaderAndIsrRequest;
 use tokio::sync::OnceCell;
 
-use super::connection::ANSWER_BYTES_MAX;
 use super::link::Link;
 use super::trouble::Trouble;
 use crate::convert::{broker, from_kafka, to_kafka, topic_name};
@@ -105,10 +104,7 @@ impl TopicIds {
                 chunk.iter().map(|topic| MetadataRequestTopic::default().with_name(Some(topic_name(&topic.name))));
             let request =
                 MetadataRequest::default().with_topics(Some(named.collect())).with_allow_auto_topic_creation(false);
-            misnamed.extend(known_under_other_ids(
-                chunk,
-                &link.ask(&request, METADATA_VERSION, own, ANSWER_BYTES_MAX).await?,
-            ));
+            misnamed.extend(known_under_other_ids(chunk, &link.ask(&request, METADATA_VERSION, own).await?));
         }
         if misnamed.is_empty() {
             return Ok(());
@@ -136,7 +132,7 @@ fn known_under_other_ids<'a>(topics: &'a [AssignedTopic], answer: &MetadataRespo
 async fn others_at(link: &mut Link, topics: &[AssignedTopic], own: NodeId, at: NodeId) -> Result<Others, Trouble> {
     let mut others = Others::default();
     for request in questions(topics, own, at) {
-        let answer = link.ask(&request, FETCH_VERSION, own, ANSWER_BYTES_MAX).await?;
+        let answer = link.ask(&request, FETCH_VERSION, own).await?;
         others.take(&answer)?;
     }
     Ok(others)

@@ -78,7 +78,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(300);
 
 /// How long to wait before the next attempt.
 #[derive(Debug, Default)]
-pub(super) struct Pauses {
+pub(crate) struct Pauses {
     /// The number of refusals in a row.
     refusals: u32,
 }
@@ -90,7 +90,7 @@ impl Pauses {
     }
 
     /// The pause after `trouble`. A refusal still counts if the broker was unreachable for a while.
-    pub(super) fn after(&mut self, trouble: &Trouble) -> Duration {
+    pub(crate) fn after(&mut self, trouble: &Trouble) -> Duration {
         match trouble {
             Trouble::Passing(_) => PAUSE,
             Trouble::Refused(_) => {

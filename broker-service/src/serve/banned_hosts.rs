@@ -6,12 +6,12 @@
 //! don't apply at the controllers' own listener, where brokers also send clients' requests.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
-use kafka_config::address_limits::AddressLimits;
+use kafka_config::address_limits::{AddressLimits, parse_address};
 use metadata_core::image::{ConfigResource, MetadataImage};
 use tokio::net::lookup_host;
 use tokio::sync::watch;
@@ -101,15 +101,6 @@ async fn look_up(host: String, addresses: Addresses) {
             tracing::warn!(host, %error, "a name can't be resolved; the limits for connections use its last addresses, if any");
             addresses.send_modify(|known| _ = known.get_or_insert_default());
         }
-    }
-}
-
-/// Java reads `127.0.0.010` as decimal, and the system's resolver would read it as octal.
-fn parse_address(host: &str) -> Option<IpAddr> {
-    let octets: Option<Vec<u8>> = host.split('.').map(|part| part.parse().ok()).collect();
-    match octets.and_then(|octets| <[u8; 4]>::try_from(octets).ok()) {
-        Some(octets) => Some(Ipv4Addr::from(octets).into()),
-        None => host.trim_matches(['[', ']']).parse::<IpAddr>().ok().map(|it| it.to_canonical()),
     }
 }
 

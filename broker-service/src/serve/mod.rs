@@ -11,6 +11,7 @@ mod neighbours;
 mod observer;
 mod partitions;
 mod permission;
+mod verified_brokers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -42,6 +43,7 @@ use self::lifecycle::Lifecycle;
 use self::neighbours::RegisteredBrokers;
 use self::observer::Observing;
 use self::partitions::Partitions;
+use self::verified_brokers::VerifiedBrokers;
 use crate::channel::{ChannelSecurity, Deliveries};
 use crate::convert::node;
 use crate::decide::authorize::{Action, Operation};
@@ -423,6 +425,9 @@ impl Serving {
         let port = wire::listen(&*network, listen, asked(), limits, security).await;
         let port = port.map_err(|reason| NotListening { address: listen.to_owned(), in_place_of: None, reason })?;
         let (address, mut ports) = (port.address, vec![port]);
+        let verified = among
+            .as_ref()
+            .map(|it| Arc::new(VerifiedBrokers::new(it.inter_broker_listener.clone(), it.channel.clone())));
         for (name, ListenerAmongBrokers { endpoint, security, by_certificate }) in
             among.iter().flat_map(|among| &among.listeners)
         {
@@ -430,12 +435,14 @@ impl Serving {
             let channel = among.as_ref().map(|among| among.channel.clone()).unwrap_or_default();
             let own = (node_id, endpoint.clone());
             let log = Arc::clone(&service.log);
-            let neighbours = Arc::new(RegisteredBrokers::new(log, name.clone(), own, channel, &service.options));
             let login = match (by_certificate, endpoint.security_protocol >= SASL_PLAINTEXT) {
                 (true, _) => ClientLogin::Certificate,
                 (false, true) => ClientLogin::Sasl,
                 (false, false) => ClientLogin::None,
             };
+            let verified = verified.clone().filter(|_| matches!(login, ClientLogin::Sasl));
+            let neighbours =
+                Arc::new(RegisteredBrokers::new(log, name.clone(), own, channel, verified, &service.options));
             let port =
                 wire::listen_among_brokers(&*network, &at, asked(), limits, security.clone(), login, neighbours).await;
             ports.push(port.map_err(|reason| NotListening { address: at, in_place_of: Some(name.clone()), reason })?);

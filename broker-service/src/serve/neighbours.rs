@@ -13,6 +13,7 @@ use metadata_core::record::ZkMigrationState;
 use migration::propagate::deputies;
 
 use super::ServeOptions;
+use super::verified_brokers::VerifiedBrokers;
 use crate::Principal;
 use crate::channel::{ChannelSecurity, ask_broker};
 use crate::convert::text;
@@ -26,6 +27,8 @@ pub(super) struct RegisteredBrokers {
     /// This controller's id, and its address at that listener.
     own: (NodeId, Endpoint),
     security: ChannelSecurity,
+    /// `None` at a listener where no login is relayed.
+    verified: Option<Arc<VerifiedBrokers>>,
     cluster_id: String,
     authorizer: Authorizer,
     /// Counts up, so that requests are spread over all brokers.
@@ -38,11 +41,12 @@ impl RegisteredBrokers {
         listener: String,
         own: (NodeId, Endpoint),
         security: ChannelSecurity,
+        verified: Option<Arc<VerifiedBrokers>>,
         options: &ServeOptions,
     ) -> Self {
         let (cluster_id, authorizer) =
             (options.cluster_id.clone(), options.admin.authorizer.clone().unwrap_or_default());
-        Self { log, listener, own, security, cluster_id, authorizer, turn: AtomicUsize::new(0) }
+        Self { log, listener, own, security, verified, cluster_id, authorizer, turn: AtomicUsize::new(0) }
     }
 
     fn candidates<'a>(&self, image: &'a MetadataImage) -> Vec<(NodeId, &'a Endpoint)> {
@@ -50,9 +54,13 @@ impl RegisteredBrokers {
     }
 
     /// An unfenced broker, and its address.
-    fn one(&self) -> Option<(NodeId, Endpoint)> {
+    async fn one(&self) -> Option<(NodeId, Endpoint)> {
         let image = self.log.image();
-        let best = self.candidates(&image);
+        let mut best = self.candidates(&image);
+        if let Some(verified) = &self.verified {
+            let selected = verified.select(&image, &best.iter().map(|(id, _)| *id).collect::<Vec<_>>()).await;
+            best.retain(|(id, _)| selected.contains(id));
+        }
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         best.get(turn.checked_rem(best.len())?).map(|(id, endpoint)| (*id, (*endpoint).clone()))
     }
@@ -61,14 +69,14 @@ impl RegisteredBrokers {
 #[async_trait]
 impl Neighbours for RegisteredBrokers {
     async fn connect(&self) -> Result<Neighbour, String> {
-        let (id, at) = self.one().ok_or("there is no broker that a request could be relayed to")?;
+        let (id, at) = self.one().await.ok_or("there is no broker that a request could be relayed to")?;
         let stream = self.security.connect_for_others(&at).await;
         let stream = stream.map_err(|why| format!("a request can't be relayed to broker {id}: {why}"))?;
         Ok(Neighbour { id, stream })
     }
 
     async fn api_versions(&self) -> Result<ApiVersionsResponse, String> {
-        let (id, at) = self.one().ok_or("there is no broker whose requests could be looked up")?;
+        let (id, at) = self.one().await.ok_or("there is no broker whose requests could be looked up")?;
         let asked = ask_broker(&at, &self.security, NodeId::NONE, &ApiVersionsRequest::default(), 0).await;
         asked.map_err(|why| format!("broker {id} does not say which requests it supports: {why}"))
     }

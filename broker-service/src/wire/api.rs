@@ -6,7 +6,7 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _, Request as _};
 
 use super::frame::framed;
-use super::guard::{Guarded, decode_request, decode_response};
+use super::guard::{CheckedBytes, decode_request, decode_response};
 
 /// A request that is served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -226,7 +226,7 @@ impl Request {
                 _ => NoRequest::Version { name: api.name, version, min: api.min, max: api.max },
             });
         }
-        let mut bytes = Guarded::new(frame);
+        let mut bytes = CheckedBytes::new(frame);
         let header = RequestHeader::decode(&mut bytes, header_version(api, version))
             .map_err(|error| NoRequest::Header(format!("{error:#}").trim().to_owned()))?;
         let request = Self::body(api, version, bytes.into_rest());

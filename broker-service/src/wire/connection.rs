@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::api::{Asker, Heading, NoRequest, Request, Response, advertised, asked_by};
 use super::frame::{FrameStart, framed};
-use super::lanes::{Lanes, Standing};
+use super::lanes::{CallerKind, Lanes};
 use super::login::{OwnLogin, log_in};
 use crate::error::KafkaError;
 use crate::principal::Principal;
@@ -90,7 +90,7 @@ pub(super) struct Frame<'a> {
 
 /// A request's share of its lane.
 pub(super) struct Permit<'a> {
-    standing: Standing,
+    kind: CallerKind,
     _held: Option<SemaphorePermit<'a>>,
 }
 
@@ -113,25 +113,25 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
         if matches!(asker, None | Some(Asker::Clients | Asker::Tools)) {
             self.refuse_if_banned()?;
         }
-        let standing =
-            caller.map_or(Standing::Stranger, |it| Standing::of_user(self.service.has_cluster_action(it), asker));
+        let kind =
+            caller.map_or(CallerKind::Stranger, |it| CallerKind::of_user(self.service.has_cluster_action(it), asker));
         self.slot.note_request();
-        if standing.has_cluster_action() && matches!(asker, Some(Asker::Brokers | Asker::BrokersForClients)) {
+        if kind.has_cluster_action() && matches!(asker, Some(Asker::Brokers | Asker::BrokersForClients)) {
             self.slot.protect();
         }
         // A broker with `connections.max.reauth.ms` would ask for a new ticket. Brokers' own requests must outlast an outage of the KDC.
-        if standing != Standing::Broker && self.ticket_end.is_some_and(|end| end <= SystemTime::now()) {
+        if kind != CallerKind::Broker && self.ticket_end.is_some_and(|end| end <= SystemTime::now()) {
             let reason = "its Kerberos ticket has expired";
             tracing::warn!(target: SECURITY_LOG, address = %self.address, reason, "closed a connection");
             return Err(reason.to_owned());
         }
         // A broker takes its permit last, because its connection may be cut in the middle of a request while others wait.
-        let is_broker = standing == Standing::Broker;
-        let early = if is_broker { None } else { self.lanes.permit(standing, length).await };
+        let is_broker = kind == CallerKind::Broker;
+        let early = if is_broker { None } else { self.lanes.permit(kind, length).await };
         let bytes = start.finish(&mut self.stream).await.map_err(|error| error.to_string())?;
-        let held = if is_broker { self.lanes.permit(standing, length).await } else { early };
-        self.lanes.wait_for_turn(standing).await;
-        Ok(Some(Frame { bytes, asker, permit: Permit { standing, _held: held } }))
+        let held = if is_broker { self.lanes.permit(kind, length).await } else { early };
+        self.lanes.wait_for_turn(kind).await;
+        Ok(Some(Frame { bytes, asker, permit: Permit { kind, _held: held } }))
     }
 
     /// Fails, with a line in the security log, if the client's address has any ban.
@@ -181,7 +181,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
         caller.client_id.clone_from(&heading.client_id);
         let frame = encode(&heading, &self.service.answer(caller, request, heading.version).await)?;
         // Responses that are not read take memory too. But a broker that was cut off must not hold up other brokers.
-        let _permit = Some(permit).filter(|it| !it.standing.has_cluster_action());
+        let _permit = Some(permit).filter(|it| !it.kind.has_cluster_action());
         self.send(&frame).await
     }
 

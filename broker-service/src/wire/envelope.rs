@@ -9,7 +9,7 @@ use kafka_protocol::protocol::Decodable as _;
 
 use super::api::{Heading, Request, Response};
 use super::connection::Caller;
-use super::guard::Guarded;
+use super::guard::CheckedBytes;
 use crate::error::KafkaError;
 use crate::principal::Principal;
 
@@ -78,7 +78,7 @@ fn principal(mut bytes: Bytes) -> Option<(Principal, bool)> {
     if bytes.try_get_i16().ok()? != PRINCIPAL_VERSION {
         return None;
     }
-    let mut bytes = Guarded::new(bytes);
+    let mut bytes = CheckedBytes::new(bytes);
     let data = DefaultPrincipalData::decode(&mut bytes, PRINCIPAL_VERSION).ok()?;
     // A certificate can identify its owner in other fields than the subject; then the name is empty.
     let complete = bytes.remaining() == 0 && !data._type.is_empty();

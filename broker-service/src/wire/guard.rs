@@ -2,8 +2,8 @@
 //!
 //! kafka-protocol allocates an array's claimed number of elements before it reads the first one, so a request of a
 //! dozen bytes could exhaust all memory. In flexible versions (KIP-482) every length is a varint, and no valid length
-//! exceeds the rest of the request, so a larger varint is refused ([`Guarded`]). In older versions a length looks like
-//! any other number; these are decoded twice, first with all numbers limited ([`Clamped`]).
+//! exceeds the rest of the request, so a larger varint is refused ([`CheckedBytes`]). In older versions a length looks like
+//! any other number; these are decoded twice, first with all numbers limited ([`CappedLengths`]).
 //!
 //! Even valid data takes memory: a resource of four bytes needs a hundred once it is decoded. So the fields are counted
 //! ([`Fields`]).
@@ -42,10 +42,10 @@ fn decode<M: Decodable>(mut bytes: Bytes, version: i16, is_flexible: bool, field
         false => format!("{error:#}").trim().to_owned(),
     };
     if is_flexible {
-        let mut guarded = Guarded { fields: Fields::up_to(fields_max), ..Guarded::new(bytes) };
+        let mut guarded = CheckedBytes { fields: Fields::up_to(fields_max), ..CheckedBytes::new(bytes) };
         return M::decode(&mut guarded, version).map_err(|error| unread(error, guarded.fields.are_too_many()));
     }
-    let mut clamped = Clamped::new(bytes.clone(), fields_max);
+    let mut clamped = CappedLengths::new(bytes.clone(), fields_max);
     M::decode(&mut clamped, version).map_err(|error| unread(error, clamped.fields.are_too_many()))?;
     M::decode(&mut bytes, version).map_err(|error| unread(error, false))
 }
@@ -73,14 +73,14 @@ impl Fields {
 }
 
 /// The bytes of a flexible message, with checked lengths.
-pub(super) struct Guarded {
+pub(super) struct CheckedBytes {
     bytes: Bytes,
     fields: Fields,
     varint: u64,
     shift: u32,
 }
 
-impl Guarded {
+impl CheckedBytes {
     /// A request, with at most [`FIELDS_MAX`] fields.
     pub(super) fn new(bytes: Bytes) -> Self {
         Self { bytes, fields: Fields::up_to(FIELDS_MAX), varint: 0, shift: 0 }
@@ -92,7 +92,7 @@ impl Guarded {
     }
 }
 
-impl Buf for Guarded {
+impl Buf for CheckedBytes {
     fn remaining(&self) -> usize {
         self.bytes.remaining()
     }
@@ -126,7 +126,7 @@ impl Buf for Guarded {
     }
 }
 
-impl ByteBuf for Guarded {
+impl ByteBuf for CheckedBytes {
     fn peek_bytes(&mut self, range: Range<usize>) -> Bytes {
         self.bytes.slice(range)
     }
@@ -140,18 +140,18 @@ impl ByteBuf for Guarded {
 /// bytes. If an array claims more elements than there can be, the limited number is still too high, so decoding fails
 /// without allocating much memory. Other numbers do not affect how a request is decoded. A request that passes can then
 /// be decoded normally.
-struct Clamped {
+struct CappedLengths {
     bytes: Bytes,
     fields: Fields,
 }
 
-impl Clamped {
+impl CappedLengths {
     fn new(bytes: Bytes, fields_max: u32) -> Self {
         Self { bytes, fields: Fields::up_to(fields_max) }
     }
 }
 
-impl Buf for Clamped {
+impl Buf for CappedLengths {
     fn remaining(&self) -> usize {
         self.bytes.remaining()
     }
@@ -176,7 +176,7 @@ impl Buf for Clamped {
     }
 }
 
-impl ByteBuf for Clamped {
+impl ByteBuf for CappedLengths {
     fn peek_bytes(&mut self, range: Range<usize>) -> Bytes {
         self.bytes.slice(range)
     }
@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     fn decoded(bytes: &[u8]) -> Result<AlterPartitionRequest, String> {
-        let mut guarded = Guarded::new(Bytes::copy_from_slice(bytes));
+        let mut guarded = CheckedBytes::new(Bytes::copy_from_slice(bytes));
         AlterPartitionRequest::decode(&mut guarded, 3).map_err(|error| format!("{error:#}"))
     }
 
@@ -236,14 +236,17 @@ mod tests {
         let mut bytes = Vec::new();
         request.encode(&mut bytes, 4).unwrap();
         let bytes = Bytes::from(bytes);
-        CreateTopicsRequest::decode(&mut Clamped::new(bytes.clone(), FIELDS_MAX), 4).unwrap();
+        CreateTopicsRequest::decode(&mut CappedLengths::new(bytes.clone(), FIELDS_MAX), 4).unwrap();
         for claim in [1, 5, 6, 7, 1_000, i32::MAX] {
             // This many topics, but only a timeout and a flag follow.
             let lie = [&i32::to_be_bytes(claim), &bytes[4..]].concat();
-            CreateTopicsRequest::decode(&mut Clamped::new(lie.into(), FIELDS_MAX), 4).unwrap_err();
+            CreateTopicsRequest::decode(&mut CappedLengths::new(lie.into(), FIELDS_MAX), 4).unwrap_err();
         }
         // Nothing follows the length.
-        CreateTopicsRequest::decode(&mut Clamped::new(Bytes::from_static(&[0x7f, 0xff, 0xff, 0xff]), FIELDS_MAX), 4)
-            .unwrap_err();
+        CreateTopicsRequest::decode(
+            &mut CappedLengths::new(Bytes::from_static(&[0x7f, 0xff, 0xff, 0xff]), FIELDS_MAX),
+            4,
+        )
+        .unwrap_err();
     }
 }

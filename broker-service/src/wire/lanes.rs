@@ -15,7 +15,7 @@ const LARGE_AT_ONCE: usize = 8;
 
 /// What is known about the sender of a request. It follows from the login and the ACLs, never from the request alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum CallerKind {
     /// It has not logged in yet, at a listener that requires it.
     Stranger,
     /// It lacks `ClusterAction`.
@@ -26,8 +26,8 @@ pub(super) enum Standing {
     Broker,
 }
 
-impl Standing {
-    /// The standing of a client that has logged in.
+impl CallerKind {
+    /// The kind of a client that has logged in.
     pub(super) fn of_user(has_cluster_action: bool, asker: Option<Asker>) -> Self {
         match (has_cluster_action, asker) {
             (false, _) => Self::User,
@@ -41,7 +41,7 @@ impl Standing {
     }
 }
 
-/// The lanes of one listener, one for each [`Standing`].
+/// The lanes of one listener, one for each [`CallerKind`].
 #[derive(Debug, Default)]
 pub(super) struct Lanes([Lane; 4]);
 
@@ -59,15 +59,15 @@ impl Default for Lane {
 
 impl Lanes {
     /// Waits for a permit if a request of this size needs one.
-    pub(super) async fn permit(&self, standing: Standing, bytes: usize) -> Option<SemaphorePermit<'_>> {
-        if bytes > LARGE_ABOVE { self.0[standing as usize].large.acquire().await.ok() } else { None }
+    pub(super) async fn permit(&self, kind: CallerKind, bytes: usize) -> Option<SemaphorePermit<'_>> {
+        if bytes > LARGE_ABOVE { self.0[kind as usize].large.acquire().await.ok() } else { None }
     }
 
     /// Lets the requests of strangers and of users go on one at a time, each after all other tasks that are ready. So a
     /// broker waits for one of them, and not for one from each connection.
-    pub(super) async fn wait_for_turn(&self, standing: Standing) {
-        if !standing.has_cluster_action() {
-            let _turn = self.0[standing as usize].turn.lock().await;
+    pub(super) async fn wait_for_turn(&self, kind: CallerKind) {
+        if !kind.has_cluster_action() {
+            let _turn = self.0[kind as usize].turn.lock().await;
             tokio::task::yield_now().await;
         }
     }
@@ -82,17 +82,17 @@ mod tests {
 
     use super::*;
 
-    const ALL: [Standing; 4] = [Standing::Stranger, Standing::User, Standing::Trusted, Standing::Broker];
+    const ALL: [CallerKind; 4] = [CallerKind::Stranger, CallerKind::User, CallerKind::Trusted, CallerKind::Broker];
 
     #[test]
     fn large_requests_wait_only_for_those_in_their_own_lane() {
         for full in ALL {
             let lanes = Lanes::default();
-            let permit = |standing, bytes| lanes.permit(standing, bytes).now_or_never();
+            let permit = |kind, bytes| lanes.permit(kind, bytes).now_or_never();
             let _held: Vec<_> = (0..LARGE_AT_ONCE).map(|_| permit(full, LARGE_ABOVE + 1)).collect();
-            for standing in ALL {
-                assert_eq!(permit(standing, LARGE_ABOVE + 1).is_none(), standing == full, "{full:?}, {standing:?}");
-                assert!(permit(standing, LARGE_ABOVE).is_some());
+            for kind in ALL {
+                assert_eq!(permit(kind, LARGE_ABOVE + 1).is_none(), kind == full, "{full:?}, {kind:?}");
+                assert!(permit(kind, LARGE_ABOVE).is_some());
             }
         }
     }
@@ -100,15 +100,16 @@ mod tests {
     #[tokio::test]
     async fn a_broker_overtakes_the_requests_of_users_that_came_before_it() {
         let (lanes, served) = (Arc::<Lanes>::default(), Arc::<AtomicUsize>::default());
-        let request = |standing| {
+        let request = |kind| {
             let (lanes, served) = (Arc::clone(&lanes), Arc::clone(&served));
             tokio::spawn(async move {
-                lanes.wait_for_turn(standing).await;
+                lanes.wait_for_turn(kind).await;
                 served.fetch_add(1, Ordering::Relaxed)
             })
         };
-        let _flood: Vec<_> = (0..500).flat_map(|_| [request(Standing::User), request(Standing::Stranger)]).collect();
-        let served_before = request(Standing::Broker).await.unwrap();
+        let _flood: Vec<_> =
+            (0..500).flat_map(|_| [request(CallerKind::User), request(CallerKind::Stranger)]).collect();
+        let served_before = request(CallerKind::Broker).await.unwrap();
         assert!(served_before < 50, "{served_before}");
     }
 }

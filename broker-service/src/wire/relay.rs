@@ -221,7 +221,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             }
         }
         if !may_relay {
-            let list = answer_without_broker(&frame, neighbours).await.filter(|_| known);
+            let list = if known { answer_without_broker(&frame, neighbours).await } else { None };
             exchange
                 .hand(&list.ok_or("a request for a broker is not relayed, because an ACL may name a host")?)
                 .await?;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use broker_service::channel::{ControllerSettings, contradicted};
+use broker_service::channel::{ControllerSettings, Objection, Unfit, contradicted};
 use kafka_config::SecurityProtocol;
 use metadata_core::brokers::{BrokerIds as _, BrokerPresence};
 use metadata_core::error::{Error, ErrorKind, Result as StoreResult};
@@ -77,6 +77,34 @@ pub fn lists(lists: &AccessLists, secure_acls: bool) -> Vec<Finding> {
         Finding::new(Code::ZnodesOpen, Thing::Znode(znodes.to_string()), cause, remedy)
     });
     locked.chain(owned).collect()
+}
+
+/// Warns if the brokers' logins are worth no more than the way to ZooKeeper (`docs/threat-model.md`).
+pub fn open_broker_list(lists: &AccessLists, brokers: &BTreeMap<NodeId, BrokerPresence>) -> Option<Finding> {
+    (lists.anyone_may_register && registered(brokers).any(|(_, _, protocol)| protocol.sasl)).then(|| {
+        let cause = "brokers ask for a login, but every client of ZooKeeper may register a broker. The controllers would log in \
+                     there, as Kafka's controller does, and believe what it says about their clients' logins";
+        let remedy = "let only brokers and controllers reach ZooKeeper's port, for example with a firewall";
+        Finding::new(Code::BrokerListOpen, Thing::Znode("/brokers/ids".to_owned()), cause, remedy)
+    })
+}
+
+/// The finding for an objection to a broker's settings.
+pub fn objection_finding(broker: impl Into<Thing>, Objection { unfit, cause, remedy }: Objection) -> Finding {
+    let code = match unfit {
+        Unfit::Undescribed => Code::DescribeDenied,
+        Unfit::ProtocolTooOld => Code::BrokerProtocol,
+        Unfit::ControlPlaneListener => Code::ControlPlaneListener,
+        Unfit::OtherListener | Unfit::OtherProtocol => Code::ListenerMismatch,
+        Unfit::CertificatesAlone | Unfit::CertificatesBesideSasl | Unfit::LoginUnknown | Unfit::OtherKerberos => {
+            Code::BrokerLogin
+        }
+        Unfit::AuthorizerUnknown => Code::AuthorizerUnknown,
+        Unfit::ZnodesOpen => Code::ZnodesOpen,
+        Unfit::BansNotShared | Unfit::FewConnections => Code::ConnectionLimits,
+        Unfit::TieredStorage => Code::VendorFeature,
+    };
+    Finding::new(code, broker, cause, remedy)
 }
 
 /// Finds listeners that could not open their clients' Kerberos tickets. A controller that does not lead gets its first

@@ -111,6 +111,8 @@ codes! {
     TopicConfigRefused = "TOPIC_CONFIG_REFUSED", Blocker;
     /// A log directory with which a broker in KRaft mode refuses to start.
     LogDirectory = "LOG_DIRECTORY", Blocker;
+    /// Brokers ask for a login, but every client of ZooKeeper can register a broker of its own.
+    BrokerListOpen = "BROKER_LIST_OPEN", Warning;
     /// Partitions without a leader.
     PartitionOffline = "PARTITION_OFFLINE", Warning;
     /// Partitions are under-replicated: brokers can't be restarted yet.

@@ -2,7 +2,8 @@
 //!
 //! Before the claim the migration checks both by itself: the probe of each broker, and the announcements of the voters.
 //! But any broker or controller can be restarted with another file afterwards. So the leader keeps comparing, and
-//! `finalize` and `hand-over` compare once more.
+//! `finalize` and `hand-over` compare once more. What would have kept a broker from being taken over is shown as a warning, because
+//! the way out of it leads forward.
 
 mod findings;
 
@@ -10,8 +11,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use broker_registry::controllers_with_other_settings;
-use broker_service::channel::{BrokerSettings, ChannelSecurity, Objection, describe_broker, describe_broker_at};
+use broker_registry::{controllers_with_other_settings, watched_czxid};
+use broker_service::channel::{
+    BrokerSettings, ChannelSecurity, ControllerSettings, Objection, Unfit, describe_broker, describe_broker_at,
+    objections,
+};
 use futures::future::join_all;
 use kafka_config::cluster_settings::{ClusterSettings, Mismatch, MismatchKind, compare};
 use metadata_core::id::{IncarnationId, NodeId};
@@ -23,6 +27,7 @@ use tokio::time::{Instant, sleep, timeout};
 pub use self::findings::setting_findings;
 use crate::failure::Failure;
 use crate::finding::{Code, Finding, Severity, Thing, grouped, refuse};
+use crate::fit::objection_finding;
 use crate::options::ServeBrokers;
 use crate::process::Controller;
 
@@ -43,7 +48,7 @@ const PROTECTIVE: [&str; 4] =
 const ANSWERED_AT_START_WITHIN: Duration = Duration::from_secs(3);
 
 /// A broker's settings, or why they are unknown.
-type Answer = Result<ClusterSettings, String>;
+type Answer = Result<BrokerSettings, String>;
 
 /// The last answer of a broker's process.
 struct CachedAnswer {
@@ -56,12 +61,19 @@ struct CachedAnswer {
 pub(crate) struct SettingsCheck {
     security: ChannelSecurity,
     inter_broker_listener: String,
-    own: ClusterSettings,
-    /// Stands for the values that brokers hide. It counts only for `go`, because the copy may be outdated days later.
-    broker_file: ClusterSettings,
+    /// Its `broker_file` counts only for `go`, because the copy may be outdated days later.
+    own: ControllerSettings,
     answers: tokio::sync::Mutex<BTreeMap<NodeId, CachedAnswer>>,
     /// The result of the last comparison; empty while this controller does not lead.
-    found: Mutex<Vec<Finding>>,
+    found: Mutex<Comparison>,
+}
+
+#[derive(Default)]
+struct Comparison {
+    /// In the settings that controllers share with the brokers.
+    differences: Vec<Finding>,
+    /// What would have blocked the takeover.
+    objections: Vec<Finding>,
 }
 
 impl SettingsCheck {
@@ -69,14 +81,13 @@ impl SettingsCheck {
         Self {
             security: brokers.channel.clone(),
             inter_broker_listener: brokers.inter_broker_listener.clone(),
-            own: brokers.agreed.file.cluster.clone(),
-            broker_file: brokers.agreed.broker_file.clone(),
+            own: brokers.agreed.clone(),
             answers: tokio::sync::Mutex::default(),
             found: Mutex::default(),
         }
     }
 
-    fn found(&self) -> MutexGuard<'_, Vec<Finding>> {
+    fn found(&self) -> MutexGuard<'_, Comparison> {
         self.found.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -88,9 +99,13 @@ impl SettingsCheck {
     pub(crate) async fn check_at_start(&self, image: &MetadataImage) -> Result<(), Failure> {
         let asked = running_brokers(image).map(|(id, broker)| timeout(ANSWERED_AT_START_WITHIN, self.ask(id, broker)));
         let answers: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
-        let known = answers.iter().filter_map(|(id, cached)| Some((Thing::from(*id), cached.answer.as_ref().ok()?)));
-        refuse(&harmful_differences(&known.collect::<Vec<_>>(), &self.own), "the controller was not started")
-            .map_err(|failure| failure.next("start it again with the corrected file"))
+        let known =
+            answers.iter().filter_map(|(id, cached)| Some((Thing::from(*id), &cached.answer.as_ref().ok()?.cluster)));
+        refuse(
+            &harmful_differences(&known.collect::<Vec<_>>(), &self.own.file.cluster),
+            "the controller was not started",
+        )
+        .map_err(|failure| failure.next("start it again with the corrected file"))
     }
 
     /// Asks every running broker, and returns what keeps a migration from ending: settings that differ between them and
@@ -114,7 +129,7 @@ impl SettingsCheck {
             if log.quorum().leader == Some(log.node_id()) {
                 self.compare(&log.image(), false).await;
             } else {
-                self.found().clear();
+                *self.found() = Comparison::default();
             }
         }
     }
@@ -131,8 +146,14 @@ impl SettingsCheck {
         let due = running.iter().filter(|(id, _)| !answers.contains_key(id));
         let fresh = join_all(due.map(|(id, broker)| self.ask(*id, broker))).await;
         answers.extend(fresh);
-        let found = judge(answers.iter().map(|(id, cached)| (*id, &cached.answer)), &self.own);
-        self.found().clone_from(&found);
+        let found = judge(answers.iter().map(|(id, cached)| (*id, &cached.answer)), &self.own.file.cluster);
+        let known = answers.iter().filter_map(|(id, cached)| Some((*id, cached.answer.as_ref().ok()?)));
+        let objections = find_objections(image, known, &self.own);
+        let mut last = self.found();
+        if objections != last.objections {
+            sentences(&objections).iter().for_each(|sentence| tracing::warn!("{sentence}"));
+        }
+        *last = Comparison { differences: found.clone(), objections };
         found
     }
 
@@ -171,7 +192,25 @@ fn harmful_differences(brokers: &[(Thing, &ClusterSettings)], own: &ClusterSetti
 }
 
 fn answer_of(described: Result<Result<BrokerSettings, Objection>, String>) -> Answer {
-    Ok(described?.map_err(|objection| objection.to_string())?.cluster)
+    described?.map_err(|objection| objection.to_string())
+}
+
+/// The objections to each broker that matter in its mode. The limits of a broker in KRaft mode matter for as long as the controllers
+/// relay requests to it.
+fn find_objections<'a>(
+    image: &MetadataImage,
+    brokers: impl Iterator<Item = (NodeId, &'a BrokerSettings)>,
+    own: &ControllerSettings,
+) -> Vec<Finding> {
+    let lacks_migration_settings = |broker: &BrokerRegistration| watched_czxid(broker.incarnation_id).is_some();
+    let is_relaying = image.cluster().brokers().any(|(_, broker)| lacks_migration_settings(broker));
+    let matters = |id, unfit: Unfit| match image.cluster().broker(id) {
+        Some(broker) if lacks_migration_settings(broker) => true,
+        Some(broker) if broker.is_migrating_zk_broker && unfit.matters_in_migration_mode() => true,
+        _ => is_relaying && matches!(unfit, Unfit::BansNotShared | Unfit::FewConnections),
+    };
+    let all = brokers.flat_map(|(id, settings)| objections(settings, own).into_iter().map(move |it| (id, it)));
+    all.filter(|(id, it)| matters(*id, it.unfit)).map(|(id, it)| objection_finding(id, it)).collect()
 }
 
 /// The mismatches with the brokers that have answered, and a finding for each one that has not.
@@ -179,7 +218,7 @@ fn judge<'a>(answers: impl Iterator<Item = (NodeId, &'a Answer)>, own: &ClusterS
     let (mut known, mut found) = (Vec::new(), Vec::new());
     for (id, answer) in answers {
         match answer {
-            Ok(settings) => known.push((Thing::from(id), settings)),
+            Ok(settings) => known.push((Thing::from(id), &settings.cluster)),
             Err(why) => found.push(Finding::new(
                 Code::BrokerNotAsked,
                 id,
@@ -212,11 +251,11 @@ impl Controller {
             let address = broker.endpoints.get(&check.inter_broker_listener)?;
             Some(async move {
                 let answer = answer_of(describe_broker(address, *id, &check.security).await);
-                (*id, answer.map(|settings| settings.revealed_by(&check.broker_file)))
+                (*id, answer.map(|settings| settings.revealed_by(&check.own.broker_file)))
             })
         });
         let answers = join_all(asked).await;
-        let mut found = judge(answers.iter().map(|(id, answer)| (*id, answer)), &check.own);
+        let mut found = judge(answers.iter().map(|(id, answer)| (*id, answer)), &check.own.file.cluster);
         // For `preflight` this is only a warning, because the controllers may yet be given the file.
         found.iter_mut().filter(|it| it.code == Code::SettingUnverified).for_each(|it| it.severity = Severity::Blocker);
         found.retain(|it| it.severity == Severity::Blocker);
@@ -231,7 +270,7 @@ impl Controller {
 
     /// The differences that the last comparison found, without asking any broker.
     pub(crate) fn setting_differences(&self) -> Vec<String> {
-        let mut found = self.settings_check.as_ref().map(|check| check.found().clone()).unwrap_or_default();
+        let mut found = self.settings_check.as_ref().map(|check| check.found().differences.clone()).unwrap_or_default();
         found.retain(|finding| finding.severity == Severity::Blocker);
         [sentences(&found), odd_controllers(&*self.log)].concat()
     }
@@ -242,6 +281,7 @@ impl Controller {
         let mut differences = self.setting_differences();
         differences.retain(|difference| !warnings.iter().any(|warning| warning.contains(difference)));
         warnings.extend(differences);
+        warnings.extend(self.settings_check.iter().flat_map(|check| sentences(&check.found().objections)));
         warnings
     }
 }
@@ -258,7 +298,8 @@ fn odd_controllers(log: &dyn QuorumLog) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::record::ZkMigrationState;
+    use broker_registry::watched_incarnation;
+    use metadata_core::record::{RegisterBrokerRecord, ZkMigrationState};
 
     use super::*;
     use crate::roll::testkit::{broker, image};
@@ -269,6 +310,32 @@ mod tests {
             let brokers = (1..).zip(fenced).map(|(id, fenced)| broker(id, false, *fenced));
             let image = image(brokers.chain([ZkMigrationState::PostMigration.to_record().into()]));
             assert_eq!(none_to_compare_with(&image).len(), findings, "{fenced:?}");
+        }
+    }
+
+    #[test]
+    fn an_objection_is_shown_for_as_long_as_it_matters_in_the_brokers_mode() {
+        use Code::{BrokerProtocol, ConnectionLimits, ZnodesOpen};
+        let settings = BrokerSettings::of([
+            ("inter.broker.protocol.version", "2.8"),
+            ("zookeeper.set.acl", "true"),
+            ("max.connections.per.ip", "10"),
+        ]);
+        let registration = |id, mode| {
+            let incarnation_id = if mode == 'z' { watched_incarnation(7) } else { IncarnationId::default() };
+            let is_migrating_zk_broker = mode != 'k';
+            RegisterBrokerRecord { broker_id: NodeId(id), incarnation_id, is_migrating_zk_broker, ..Default::default() }
+        };
+        // Two brokers, in ZooKeeper mode (z), with migration settings (m) or in KRaft mode (k). The first is judged.
+        for (modes, expected) in [
+            ("zk", &[BrokerProtocol, ZnodesOpen, ConnectionLimits][..]),
+            ("mk", &[ZnodesOpen]),
+            ("kz", &[ConnectionLimits]),
+            ("kk", &[]),
+        ] {
+            let image = image((1..).zip(modes.chars()).map(|(id, mode)| registration(id, mode).into()));
+            let found = find_objections(&image, [(NodeId(1), &settings)].into_iter(), &ControllerSettings::default());
+            assert_eq!(found.iter().map(|it| it.code).collect::<Vec<_>>(), expected, "{modes}");
         }
     }
 
@@ -289,8 +356,8 @@ mod tests {
 
     #[test]
     fn a_broker_that_does_not_answer_is_named_and_the_others_are_compared() {
-        let differs = Ok(ClusterSettings::of_file([("num.partitions", "4")]));
-        let (same, silent) = (Ok(ClusterSettings::default()), Err("it did not respond".to_owned()));
+        let differs = Ok(BrokerSettings::of([("num.partitions", "4")]));
+        let (same, silent) = (Ok(BrokerSettings::default()), Err("it did not respond".to_owned()));
         let rows: [(&[&Answer], &[Code]); 3] = [
             (&[&same, &same], &[]),
             (&[&same, &silent], &[Code::BrokerNotAsked]),

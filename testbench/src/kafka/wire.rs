@@ -24,8 +24,13 @@ const CLIENT_ID: &str = "xtask-interop";
 
 /// The listener at `host:port` on this machine, without TLS or a login.
 pub(crate) fn loopback_endpoint(address: &str) -> Result<metadata_core::image::Endpoint, String> {
-    let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).ok_or("it is not host:port")?;
+    let (_, port) = split_address(address)?;
     Ok(metadata_core::image::Endpoint { host: "localhost".to_owned(), port, security_protocol: 0 })
+}
+
+fn split_address(address: &str) -> Result<(&str, u16), String> {
+    let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    parts.ok_or_else(|| format!("{address} is not host:port"))
 }
 
 /// The loopback interface, with connections that come from this address, such as 127.0.0.9.
@@ -70,8 +75,7 @@ impl KafkaConnection {
     /// The same in any network.
     pub(crate) async fn open_in(network: &dyn Network, address: &str) -> Result<Self, String> {
         let failed = |reason: String| format!("no connection with {address}: {reason}");
-        let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-        let (host, port) = parts.ok_or_else(|| failed("it is not host:port".to_owned()))?;
+        let (host, port) = split_address(address)?;
         let connecting = network.connect(host, port);
         let stream = match timeout(ANSWER_MAX, connecting).await {
             Ok(connected) => connected.map_err(|error| failed(error.to_string()))?,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use futures::future::{join, try_join};
+use kafka_protocol::ResponseError;
 use store_zk::client::ZkOp;
 use tokio::time::{Instant, sleep};
 
@@ -472,6 +473,9 @@ impl<'a> Pair<'a> {
             if reference.is_none() {
                 reference = exceed_quota(&self.reference.listeners_of_broker(id)).await;
             }
+        }
+        if !reference.as_ref().is_some_and(|codes| codes.contains(&ResponseError::ThrottlingQuotaExceeded.code())) {
+            return Err(Failure::failed(format!("the reference has not applied the quota: {reference:?}")).into());
         }
         let answers = [reference, exceed_quota(&controller).await].map(|codes| format!("{codes:?}"));
         self.tally.add("error codes above the quota", &answers[0], 1);

@@ -1,7 +1,7 @@
 //! The flags by which a controller serves Kafka's brokers.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 
 use broker_service::channel::{ChannelSecurity, ControllerSettings};
@@ -252,6 +252,7 @@ impl BrokersArgs {
             inter_broker_listener: inter_broker_listener.clone(),
             listeners: among_brokers.iter().flat_map(protocols).collect(),
             own_listener: self.controller_listener_name.to_uppercase(),
+            hosts: self.resolve_hosts_among_brokers(),
             broker_file: self.broker_file()?,
             ..file.controller_settings()?
         };
@@ -264,6 +265,16 @@ impl BrokersArgs {
             agreed,
             channel,
         }))
+    }
+
+    /// A name that can't be resolved has no addresses, and is then only compared as it is written.
+    fn resolve_hosts_among_brokers(&self) -> BTreeMap<String, Vec<IpAddr>> {
+        let addresses = self.one_restart.iter().flat_map(|Voters(all)| all.values());
+        let resolve = |AdvertisedListener { host, port, .. }| {
+            let found = (host.as_str(), port).to_socket_addrs().into_iter().flatten();
+            (host, found.map(|it| it.ip().to_canonical()).collect())
+        };
+        addresses.filter_map(|address| self.advertised(address)).map(resolve).collect()
     }
 
     fn broker_file(&self) -> Result<ClusterSettings, Failure> {

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker_service::channel::{
-    BrokerSettings, ChannelSecurity, ControllerSettings, Objection, Unfit, describe_broker, objections,
+    BrokerSettings, ChannelSecurity, ControllerSettings, Objection, describe_broker, objections,
 };
 use controller::failure::{Failure, unread};
 use controller::finding::{Code, Finding, Severity, Thing};
-use controller::fit::{listeners, lists, registered};
+use controller::fit::{listeners, lists, objection_finding, registered};
 use controller::setting_findings;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
@@ -145,7 +145,7 @@ pub(super) fn settings(described: &Described, configs: &[(String, BrokerConfig)]
     let live = described.settings.iter().map(|(id, settings)| {
         let mut settings = settings.clone();
         if let Some((_, file)) = configs.iter().find(|(_, config)| config.id() == Some(*id)) {
-            settings.cluster = settings.cluster.revealed_by(&ClusterSettings::of_file(file.all()));
+            settings = settings.revealed_by(&ClusterSettings::of_file(file.all()));
         }
         (Thing::from(*id), settings)
     });
@@ -162,7 +162,7 @@ pub(super) fn settings(described: &Described, configs: &[(String, BrokerConfig)]
     let denied = described.denied.iter().map(|(id, it)| (Thing::from(*id), it.clone()));
     let objections = judged.chain(denied);
     let matters = objections.filter(|(_, it)| !plan.migration_mode || it.unfit.matters_in_migration_mode());
-    let unfit = matters.map(|(thing, it)| Finding::new(code(it.unfit), thing, it.cause, it.remedy));
+    let unfit = matters.map(|(thing, it)| objection_finding(thing, it));
     let has_file = |id: &NodeId| configs.iter().any(|(_, config)| config.id() == Some(*id));
     let not_asked = described.not_asked.iter().filter(|(id, _)| !has_file(id)).map(|(id, why)| {
         let cause = format!("no answer to the question for the settings ({why})");
@@ -194,20 +194,4 @@ pub async fn in_the_way(
     found.extend(lists(&access, plan.controllers.file.secures_znodes()));
     found.retain(|finding| finding.severity == Severity::Blocker);
     Ok(found)
-}
-
-fn code(unfit: Unfit) -> Code {
-    match unfit {
-        Unfit::Undescribed => Code::DescribeDenied,
-        Unfit::ProtocolTooOld => Code::BrokerProtocol,
-        Unfit::ControlPlaneListener => Code::ControlPlaneListener,
-        Unfit::OtherListener | Unfit::OtherProtocol => Code::ListenerMismatch,
-        Unfit::CertificatesAlone | Unfit::CertificatesBesideSasl | Unfit::LoginUnknown | Unfit::OtherKerberos => {
-            Code::BrokerLogin
-        }
-        Unfit::AuthorizerUnknown => Code::AuthorizerUnknown,
-        Unfit::ZnodesOpen => Code::ZnodesOpen,
-        Unfit::BansNotShared | Unfit::FewConnections => Code::ConnectionLimits,
-        Unfit::TieredStorage => Code::VendorFeature,
-    }
 }

@@ -41,6 +41,7 @@ pub fn judge(cluster: &Cluster, configs: &[(String, BrokerConfig)], plan: &Plan)
         Finding::new(code, Thing::Znode(warning.path.clone()), &warning.reason, "")
     }));
     found.extend(controller::fit::lists(&cluster.lists, plan.controllers.file.secures_znodes()));
+    found.extend(controller::fit::open_broker_list(&cluster.lists, &cluster.brokers));
     found.extend(fit::settings(&cluster.described, configs, plan));
     found.extend(fit::registrations(&cluster.brokers, &cluster.described, plan));
     found.extend(cluster.silent.iter().map(|(id, address, why)| {

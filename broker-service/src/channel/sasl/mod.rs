@@ -36,9 +36,6 @@ use crate::scram_hash::Hash;
 const HANDSHAKE_VERSION: i16 = 1;
 const AUTHENTICATE_VERSION: i16 = 2;
 
-/// None of the expected responses is larger. The peer is not authenticated yet.
-const ANSWER_BYTES_MAX: usize = 64 << 10;
-
 /// The number of characters of a broker's error message that are passed on.
 const MESSAGE_CHARS_MAX: usize = 200;
 
@@ -126,7 +123,7 @@ struct Talk<'a> {
 impl Talk<'_> {
     async fn agree_on(&mut self, mechanism: &str) -> Result<(), Trouble> {
         let request = SaslHandshakeRequest::default().with_mechanism(text(mechanism));
-        let answer = self.link.ask(&request, HANDSHAKE_VERSION, self.own, ANSWER_BYTES_MAX).await?;
+        let answer = self.link.ask(&request, HANDSHAKE_VERSION, self.own).await?;
         match ResponseError::try_from_code(answer.error_code) {
             None => Ok(()),
             Some(ResponseError::UnsupportedSaslMechanism) => {
@@ -141,7 +138,7 @@ impl Talk<'_> {
     /// Sends one message. Returns the response, and how long the broker lets the session last.
     async fn say(&mut self, message: Vec<u8>) -> Result<(Bytes, Option<Duration>), Trouble> {
         let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
-        let answer = self.link.ask(&request, AUTHENTICATE_VERSION, self.own, ANSWER_BYTES_MAX).await?;
+        let answer = self.link.ask(&request, AUTHENTICATE_VERSION, self.own).await?;
         if let Some(error) = ResponseError::try_from_code(answer.error_code) {
             let said = answer.error_message.as_deref().map(|said| format!(", {}", excerpt(said))).unwrap_or_default();
             return Err(Trouble::Refused(format!("the broker refuses the credentials: {error:?}{said}")));

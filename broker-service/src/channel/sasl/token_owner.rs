@@ -8,7 +8,7 @@ use kafka_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse
 use metadata_core::id::NodeId;
 
 use super::oauth::{OAUTHBEARER, unverified_claims};
-use super::{ANSWER_BYTES_MAX, AUTHENTICATE_VERSION, Talk};
+use super::{AUTHENTICATE_VERSION, Talk};
 use crate::channel::Trouble;
 use crate::channel::link::Link;
 use crate::wire::Stream;
@@ -22,7 +22,7 @@ pub(crate) async fn owner_of_token(broker: Box<dyn Stream>, message: &[u8]) -> R
     let mut link = Link::new(broker);
     Talk { link: &mut link, own: NodeId::NONE }.agree_on(OAUTHBEARER).await?;
     let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
-    Ok(owner(&guess, &link.ask(&request, AUTHENTICATE_VERSION, NodeId::NONE, ANSWER_BYTES_MAX).await?))
+    Ok(owner(&guess, &link.ask(&request, AUTHENTICATE_VERSION, NodeId::NONE).await?))
 }
 
 /// The most likely user, and the message with that user in its header.

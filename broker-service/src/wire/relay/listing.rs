@@ -13,7 +13,7 @@ use kafka_protocol::messages::{MetadataRequest, MetadataResponse, RequestHeader,
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _};
 use metadata_core::codec::{Reader, put_uvarint};
 
-use crate::wire::guard::{Guarded, decode_request};
+use crate::wire::guard::{CheckedBytes, decode_request};
 
 /// The first version of each: the id of the controller, that of the cluster, the throttle time, and compact encodings.
 const CONTROLLER_SINCE: i16 = 1;
@@ -71,7 +71,7 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
 pub(super) fn read_request_for_brokers(frame: &Bytes) -> Option<RequestHeader> {
     // In version 0 an empty list means all topics.
     let version = super::metadata_version(frame).filter(|version| (1..=KNOWN_MAX).contains(version))?.min(DECODED_MAX);
-    let mut bytes = Guarded::new(frame.clone());
+    let mut bytes = CheckedBytes::new(frame.clone());
     let header = RequestHeader::decode(&mut bytes, MetadataRequest::header_version(version)).ok()?;
     let request: MetadataRequest = decode_request(bytes.into_rest(), version).ok()?;
     (request.topics?.is_empty() && !request.include_cluster_authorized_operations).then_some(header)
@@ -150,6 +150,17 @@ mod tests {
     fn the_version_that_librdkafka_asks_kafka_4_for_is_understood_and_a_later_one_is_left_alone() {
         let (theirs, expected) = (response(0..3, 1, 12), response([0, 1, 2, 3000].into_iter(), 3000, 12));
         assert_eq!([13, 14].map(|version| with_controller(&theirs, version, &broker(3000))), [Some(expected), None]);
+    }
+
+    #[test]
+    fn version_13_has_an_error_code_before_the_tagged_fields() {
+        let encode = |version| {
+            let header = RequestHeader::default().with_request_api_version(version);
+            encode_response(&header, &MetadataResponse::default().with_brokers(vec![broker(3000)])).unwrap()
+        };
+        let older = encode(12);
+        let (fields, tags) = older.split_at(older.len() - 1);
+        assert_eq!(encode(13), [fields, &0_i16.to_be_bytes(), tags].concat());
     }
 
     #[test]

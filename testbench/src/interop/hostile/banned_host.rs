@@ -1,4 +1,4 @@
-//! The brokers allow an address no connection, first in their files and then by a dynamic config. Its client asks the controller.
+//! The brokers allow an address no connection, in their files or by a dynamic config, before the takeover or after it. Its client asks the controller.
 
 use std::net::Ipv4Addr;
 
@@ -7,27 +7,37 @@ use kafka_config::address_limits::PER_IP_OVERRIDES;
 use kafka_protocol::messages::{EnvelopeRequest, FetchRequest, ListPartitionReassignmentsRequest, MetadataRequest};
 use kafka_protocol::protocol::Request;
 
+use super::ask_from;
 use super::secured_cluster::ATTACKER;
 use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
 use crate::interop::faults::change_of_all_brokers;
-use crate::kafka::KafkaConnection;
 
 const LATER_ATTACKER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 8);
+
+/// Only the file of broker 1 bans it.
+const THIRD_ATTACKER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 7);
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let setup = Setup::brokers(2).broker_setting(PER_IP_OVERRIDES, &format!("{ATTACKER}:0"));
     let mut cluster = Cluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
+    cluster.brokers[1].stop().await?;
     cluster.start_controllers().await?;
-    let go = cluster.operator.run(&["go"]).await?;
-    let advice =
-        go.text.split_whitespace().find_map(|word| word.split_once('=').filter(|it| it.0.starts_with("zk2kraft.")));
+    let go = cluster.operator.run(&["go", "--without-broker=1"]).await?;
+    let advice = find_line_for_controllers(&go.text);
     run.check("`go` refuses, and names a line for the controllers", go.was_refused() && advice.is_some(), &go);
     if let Some((key, value)) = advice {
         cluster.controllers.settings.set(key, value);
-        cluster.take_over().await?;
+        cluster.start_controllers().await?;
+        cluster.operator.require(&["go", "--without-broker=1"]).await?;
     }
-    let (broker, controller) = (&cluster.brokers[0].address, &cluster.controllers.first_address_among_brokers()?);
+    cluster.brokers[1].settings.set(PER_IP_OVERRIDES, format!("{THIRD_ATTACKER}:0"));
+    cluster.brokers[1].start().await?;
+    follow_status(&mut cluster, THIRD_ATTACKER, "a broker that was absent returns with another list").await?;
+    cluster.wait_until_in_sync().await?;
+
+    let (broker, controller) =
+        (&cluster.brokers[0].address.clone(), &cluster.controllers.first_address_among_brokers()?);
     let answered = [count_answers(ATTACKER, controller).await, count_answers(LATER_ATTACKER, controller).await];
     run.check("the controller refuses only the banned host", answered == [0, 3], format_args!("answers: {answered:?}"));
 
@@ -51,7 +61,38 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         follows.await,
         "after a dynamic config has moved the ban to another host",
     );
+    follow_status(&mut cluster, LATER_ATTACKER, "a dynamic config bans a host, and there is no authorizer").await?;
     cluster.check_works().await
+}
+
+fn find_line_for_controllers(text: &str) -> Option<(&str, &str)> {
+    text.split_whitespace().find_map(|word| word.split_once('=').filter(|it| it.0.starts_with("zk2kraft.")))
+}
+
+/// Checks that `status` names a line for the controllers, and that with it `host` can't even send what brokers send.
+async fn follow_status(cluster: &mut Cluster<'_>, host: Ipv4Addr, when: &str) -> Result<(), Failure> {
+    let mut status = String::new();
+    // A broker's settings are read again after a minute.
+    let warns = eventually(2 * REACTION_MAX, async || {
+        status = cluster.operator.run(&["status"]).await.map(|it| it.text).unwrap_or_default();
+        find_line_for_controllers(&status).is_some()
+    });
+    let warns = warns.await;
+    let advice = find_line_for_controllers(&status);
+    cluster.run.check(&format!("`status` warns if {when}"), warns, format_args!("{advice:?}"));
+    let Some((key, value)) = advice else { return Ok(()) };
+    cluster.controllers.settings.set(key, value);
+    cluster.start_controllers().await?;
+    until("the controller serves the brokers again", async || cluster.dual_writes().await).await?;
+    let own = cluster.controllers.voters.0.values().next().cloned().unwrap_or_default();
+    let forwards = async |source| is_answered(source, &own, &EnvelopeRequest::default(), 0).await;
+    let answered = [forwards(host).await, forwards(Ipv4Addr::LOCALHOST).await];
+    cluster.run.check(
+        "with that line its Envelope is refused",
+        answered == [false, true],
+        format_args!("answered: {answered:?}"),
+    );
+    Ok(())
 }
 
 /// Sends a request for a controller, and two for a broker.
@@ -65,6 +106,5 @@ async fn count_answers(source: Ipv4Addr, address: &str) -> usize {
 }
 
 async fn is_answered(source: Ipv4Addr, address: &str, request: &impl Request, version: i16) -> bool {
-    let Ok(mut connection) = KafkaConnection::open_from(source, address).await else { return false };
-    connection.ask(request, version).await.is_ok()
+    ask_from(source, address, request, version).await.is_ok()
 }

@@ -27,7 +27,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// Registers the broker for as long as `work` takes. Each listener has a name, a protocol and a port.
-async fn while_registered(
+pub(super) async fn while_registered(
     cluster: &Cluster<'_>,
     listeners: &[(&str, &str, u16)],
     rack: Option<&str>,

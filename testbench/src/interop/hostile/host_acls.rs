@@ -8,12 +8,12 @@ use kafka_protocol::ResponseError::{ClusterAuthorizationFailed, NotController, T
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{CreateAclsRequest, DeleteRecordsRequest, ListGroupsRequest};
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 
+use super::ask_from;
 use crate::harness::{Cluster, Run, Setup, topic_name, until};
 use crate::interop::faults::change_of_all_brokers;
 use crate::interop::lab::failed;
-use crate::kafka::KafkaConnection;
 use crate::kafka::acl::{ALL, ALLOW, CLUSTER, LITERAL, TOPIC};
 
 const ADMITTED: Ipv4Addr = Ipv4Addr::LOCALHOST;
@@ -77,7 +77,7 @@ async fn trespass(address: &str) -> Vec<&'static str> {
     let topic = DeleteRecordsTopic::default().with_name(topic_name("orders"));
     let deletion = DeleteRecordsRequest::default()
         .with_topics(vec![topic.with_partitions(vec![DeleteRecordsPartition::default()])]);
-    let deleted = ask(STRANGER, address, &deletion).await.map(|it| it.topics[0].partitions[0].error_code);
+    let deleted = ask_from(STRANGER, address, &deletion, 1).await.map(|it| it.topics[0].partitions[0].error_code);
     let changed = change_config(STRANGER, address).await;
     let refusals = [TopicAuthorizationFailed, ClusterAuthorizationFailed, NotController].map(|it| it.code());
     let outcomes = [("a deletion of messages", deleted), ("a change of the brokers' configs", changed)];
@@ -89,16 +89,12 @@ async fn trespass(address: &str) -> Vec<&'static str> {
 }
 
 async fn check_admitted(run: &Run, controller: &str) {
-    let listed = ask(ADMITTED, controller, &ListGroupsRequest::default()).await.map(|it| it.error_code);
+    let listed = ask_from(ADMITTED, controller, &ListGroupsRequest::default(), 1).await.map(|it| it.error_code);
     let codes = [change_config(ADMITTED, controller).await, listed];
     run.check("it serves the admitted host", codes == [Ok(0), Ok(0)], format_args!("codes {codes:?}"));
 }
 
 async fn change_config(source: Ipv4Addr, address: &str) -> Result<i16, String> {
     let request = change_of_all_brokers("log.retention.ms", "172800000");
-    ask(source, address, &request).await.map(|it| it.responses[0].error_code)
-}
-
-async fn ask<R: Request>(source: Ipv4Addr, address: &str, request: &R) -> Result<R::Response, String> {
-    KafkaConnection::open_from(source, address).await?.ask(request, 1).await
+    ask_from(source, address, &request, 1).await.map(|it| it.responses[0].error_code)
 }

@@ -3,6 +3,7 @@
 //! All traffic stays on the loopback interface, and every flood has a fixed number of connections and ends with its check.
 
 mod banned_host;
+mod false_broker;
 mod floods;
 mod forged_registration;
 mod host_acls;
@@ -12,7 +13,12 @@ mod quorum_certificate;
 mod refused_requests;
 mod secured_cluster;
 
+use std::net::Ipv4Addr;
+
+use kafka_protocol::protocol::Request;
+
 use super::scenario::{Catalog, Scenario};
+use crate::kafka::KafkaConnection;
 
 pub(super) const ATTACKS: Catalog = Catalog {
     name: "hostile",
@@ -32,7 +38,18 @@ pub(super) const ATTACKS: Catalog = Catalog {
         Scenario { name: "quorum-certificate", labels: &["X7"], run: |run| Box::pin(quorum_certificate::run(run)) },
         Scenario { name: "lapsed-protection", labels: &["X8"], run: |run| Box::pin(lapsed_protection::run(run)) },
         Scenario { name: "banned-host", labels: &[], run: |run| Box::pin(banned_host::run(run)) },
+        Scenario { name: "false-broker", labels: &[], run: |run| Box::pin(false_broker::run(run)) },
         Scenario { name: "kerberos-relay", labels: &[], run: |run| Box::pin(kerberos_relay::run(run)) },
     ],
     sample: &["refused-requests", "forged-registration"],
 };
+
+/// Sends one request over a new connection that comes from `source`.
+async fn ask_from<R: Request>(
+    source: Ipv4Addr,
+    address: &str,
+    request: &R,
+    version: i16,
+) -> Result<R::Response, String> {
+    KafkaConnection::open_from(source, address).await?.ask(request, version).await
+}

@@ -1,0 +1,85 @@
+//! Finds out which of the brokers from `/brokers/ids` may be given clients' logins.
+//!
+//! A controller believes the broker to which it relays a login, and any client that can write to ZooKeeper can register one. So that
+//! broker must first accept the controller's own login, and then answer for its id, which a real broker whose address was borrowed
+//! does not do. This does not stop a client that changes a real broker's znode (`docs/threat-model.md`).
+
+use std::collections::BTreeMap;
+
+use broker_registry::watched_czxid;
+use metadata_core::id::{IncarnationId, NodeId};
+use metadata_core::image::{BrokerRegistration, Endpoint, MetadataImage};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::channel::{ChannelSecurity, Pauses, Trouble, verify_broker_id};
+
+/// How far the test of one registration has come.
+#[derive(Debug)]
+enum Verdict {
+    Pending,
+    Verified,
+    Failed { retry_at: Instant, pauses: Pauses },
+}
+
+type Verdicts = BTreeMap<(NodeId, IncarnationId), Verdict>;
+
+pub(super) struct VerifiedBrokers {
+    inter_broker_listener: String,
+    security: ChannelSecurity,
+    verdicts: watch::Sender<Verdicts>,
+}
+
+impl VerifiedBrokers {
+    pub(super) fn new(inter_broker_listener: String, security: ChannelSecurity) -> Self {
+        Self { inter_broker_listener, security, verdicts: watch::Sender::default() }
+    }
+
+    /// Those of `candidates` that may be given logins. It begins to test the others, and waits only while none has passed.
+    pub(super) async fn select(&self, image: &MetadataImage, candidates: &[NodeId]) -> Vec<NodeId> {
+        let brokers: Vec<_> = candidates.iter().filter_map(|id| Some((*id, &**image.cluster().broker(*id)?))).collect();
+        self.verdicts.send_modify(|verdicts| {
+            verdicts.retain(|(id, run), _| image.cluster().broker(*id).is_some_and(|it| it.incarnation_id == *run));
+            brokers.iter().for_each(|(id, broker)| self.begin_test(verdicts, *id, broker));
+        });
+        let with = |verdicts: &Verdicts, is_meant: fn(&Verdict) -> bool| {
+            let found = brokers.iter().filter(|(id, it)| verdicts.get(&(*id, it.incarnation_id)).is_some_and(is_meant));
+            found.map(|(id, _)| *id).collect::<Vec<_>>()
+        };
+        let verified = |verdicts: &Verdicts| with(verdicts, |it| matches!(it, Verdict::Verified));
+        let is_settled =
+            |all: &Verdicts| !verified(all).is_empty() || with(all, |it| matches!(it, Verdict::Pending)).is_empty();
+        self.verdicts.subscribe().wait_for(is_settled).await.map(|all| verified(&all)).unwrap_or_default()
+    }
+
+    fn begin_test(&self, verdicts: &mut Verdicts, id: NodeId, broker: &BrokerRegistration) {
+        let key = (id, broker.incarnation_id);
+        // All other brokers have registered at the controllers' listener, with their own login.
+        if watched_czxid(broker.incarnation_id).is_none() {
+            verdicts.insert(key, Verdict::Verified);
+            return;
+        }
+        let pauses = match verdicts.get_mut(&key) {
+            None => Pauses::default(),
+            Some(Verdict::Failed { retry_at, pauses }) if *retry_at <= Instant::now() => std::mem::take(pauses),
+            Some(_) => return,
+        };
+        verdicts.insert(key, Verdict::Pending);
+        let endpoint = broker.endpoints.get(&self.inter_broker_listener).cloned();
+        let (security, verdicts) = (self.security.clone(), self.verdicts.clone());
+        tokio::spawn(async move {
+            let verdict = test(id, endpoint, &security, pauses).await;
+            verdicts.send_modify(|verdicts| _ = verdicts.insert(key, verdict));
+        });
+    }
+}
+
+async fn test(id: NodeId, endpoint: Option<Endpoint>, security: &ChannelSecurity, mut pauses: Pauses) -> Verdict {
+    let outcome = match endpoint {
+        Some(endpoint) => verify_broker_id(&endpoint, id, security).await,
+        None => Err(Trouble::Refused("it lacks the listener between brokers".to_owned())),
+    };
+    let Err(trouble) = outcome else { return Verdict::Verified };
+    tracing::warn!("no login is relayed to broker {id}, because it has not shown that it is that broker: {trouble}");
+    Verdict::Failed { retry_at: Instant::now() + pauses.after(&trouble), pauses }
+}
