@@ -104,7 +104,7 @@ impl fmt::Display for UnreadyReason {
             Self::OtherMetadataVersion { supported, expected } => write!(
                 f,
                 "has inter.broker.protocol.version {supported}, but the controllers have metadata.version {expected}: \
-                 make the two equal, or at least 3.0 with --one-restart"
+                 make the two equal, or at least 3.0 for one restart"
             ),
             Self::OldInterBrokerProtocol => f.write_str(
                 "has inter.broker.protocol.version 2.6 or older, as its entry in /brokers/ids shows: set it to 3.0 or \
@@ -112,7 +112,7 @@ impl fmt::Display for UnreadyReason {
             ),
             Self::NoInterBrokerListener { wanted } => write!(
                 f,
-                "has no listener {wanted}, which the controllers need to reach it: set --inter-broker-listener to one that every broker has"
+                "has no listener {wanted}, which the controllers need to reach it: set their inter.broker.listener.name to one that every broker has"
             ),
             Self::GeneratedId { reserved_max } => write!(
                 f,

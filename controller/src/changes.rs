@@ -91,7 +91,7 @@ fn refused(refused: Refused) -> Failure {
         }
         KafkaError::PolicyViolation => "split it into smaller changes",
         KafkaError::TopicDeletionDisabled | KafkaError::SecurityDisabled => {
-            "set it in the --zookeeper-config of every controller, and restart them"
+            "set it in the file of every controller, and restart them"
         }
         _ => "correct the request",
     };

@@ -11,6 +11,7 @@ use broker_service::channel::TcpBrokerChannel;
 use broker_service::serve::{AmongBrokers, BrokerService, ServeOptions, Serving, alive};
 use broker_service::write::{MetadataWriter, Turns};
 use fencing::Quorum;
+use kafka_config::controller_config::keys;
 use kafka_config::definitions::ConfigDefs;
 use metadata_core::error::{Error, ErrorKind, Outcome};
 use metadata_core::id::{NodeId, TimestampMs};
@@ -120,7 +121,7 @@ pub(crate) fn not_opened(error: Error, path: &Path, of_several: bool) -> Failure
     if error.kind() == ErrorKind::Unavailable {
         let source = std::error::Error::source(&error).and_then(|source| source.downcast_ref::<std::io::Error>());
         let step = match source.map(std::io::Error::kind) {
-            Some(std::io::ErrorKind::AddrInUse) => "free that port, or choose another one with --listen",
+            Some(std::io::ErrorKind::AddrInUse) => "free that port, or choose another one in zk2kraft.quorum.listener",
             _ => "fix the problem, then start it again",
         };
         return Failure::from(error).while_doing("the controller can't start").next(step);
@@ -405,14 +406,13 @@ impl Controller {
                 let observed = Arc::<dyn QuorumLog>::clone(&log);
                 let serving = Serving::start(observed, handle.clone(), writer.clone(), &brokers.listen, options).await;
                 let (serving, following) = serving.map_err(|error| {
-                    let flag = match &error.in_place_of {
-                        None => "--broker-listener and --broker-voters".to_owned(),
-                        Some(name) if *name == brokers.inter_broker_listener => "--one-restart".to_owned(),
-                        Some(name) => format!("--client-listener {name}"),
+                    let key = match &error.in_place_of {
+                        None => format!("{} and {}", keys::LISTENERS, keys::VOTERS),
+                        Some(name) => keys::relay(name),
                     };
                     let step = match error.reason.kind() {
-                        std::io::ErrorKind::AddrInUse => format!("free that address, or choose another one in {flag}"),
-                        _ => format!("choose an address of this machine in {flag}"),
+                        std::io::ErrorKind::AddrInUse => format!("free that address, or choose another one in {key}"),
+                        _ => format!("choose an address of this machine in {key}"),
                     };
                     Failure::failed("can't listen for brokers").because(&error).next(step)
                 })?;
@@ -697,7 +697,7 @@ impl Controller {
         lead(&*self.log).await?;
         if self.takeover.is_some() {
             return Err(Failure::failed(
-                "no random changes can be made: these controllers were started with --one-restart",
+                "no random changes can be made: these controllers take over brokers without migration settings",
             )
             .why("brokers in ZooKeeper mode decide settings, and random ones in the log would be reverted")
             .next("make changes with Kafka's tools, through any broker"));

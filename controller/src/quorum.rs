@@ -242,8 +242,8 @@ pub(crate) fn members_unchanged(error: Error) -> Failure {
         ErrorKind::ControllerFenced => failure.next("run this on the controller that leads"),
         ErrorKind::Conflict => failure.next("`status` shows the members"),
         ErrorKind::Unavailable => failure.next(
-            "start that controller first: `migrate --data-dir DIR --node-id ID --listen HOST:PORT`, with a new DIR, \
-             and with TLS also with the present voters in --quorum-voters; then run this again",
+            "start that controller first, with a new directory, its address in zk2kraft.quorum.listener, and \
+             the present voters in zk2kraft.quorum.voters; then run this again",
         ),
         _ => failure.next("correct the request"),
     }

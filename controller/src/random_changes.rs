@@ -77,7 +77,7 @@ pub(crate) async fn make_random(
     if version < random_changes_need() {
         return Err(Failure::failed("no random changes can be made")
             .why(format!("they contain delegation tokens, and the log is at metadata version {version}"))
-            .next(format!("start a migration with --metadata-version {} or newer", random_changes_need())));
+            .next(format!("start a migration with zk2kraft.metadata.version={} or newer", random_changes_need())));
     }
     let mut made = ChangesMade {
         changes: 0,

@@ -4,6 +4,7 @@
 //! - [`definitions`]: every setting of topics and brokers, with its type, default and allowed values, as printed by
 //!   Kafka's own classes;
 //! - [`BrokerConfig`]: a broker's file; [`Voters`], [`SecurityProtocol`], [`jaas`]: the formats of single settings;
+//! - [`controller_config`]: the file from which a controller is started;
 //! - [`differences`]: whether a running broker was started with its file;
 //! - [`cluster_settings`]: the settings that controllers must share with the brokers;
 //! - [`kraft_mode`]: how a broker's settings change when it leaves ZooKeeper;
@@ -16,6 +17,7 @@
 pub mod address_limits;
 mod broker_config;
 pub mod cluster_settings;
+pub mod controller_config;
 pub mod definitions;
 mod error;
 pub mod jaas;
@@ -35,4 +37,4 @@ pub use self::properties::Properties;
 pub use self::providers::{Resolved, load, resolve};
 pub use self::running::{Difference, differences};
 pub use self::security_protocol::SecurityProtocol;
-pub use self::voters::{ListenerVoters, Voters, address_of};
+pub use self::voters::{Voters, address_of, split_address};

@@ -36,30 +36,10 @@ impl fmt::Display for Voters {
     }
 }
 
-/// The addresses of all controllers for one of the brokers' listeners.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ListenerVoters {
-    /// The listener's name, in upper case as in Kafka.
-    pub listener: String,
-    /// The controllers with their addresses for that listener.
-    pub voters: Voters,
-}
-
-impl FromStr for ListenerVoters {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let parts = text.split_once('=').filter(|(name, _)| !name.is_empty() && !name.contains(['@', ':', ',', ' ']));
-        let (name, voters) =
-            parts.ok_or_else(|| format!("{text:?} names no listener: expected NAME=ID@HOST:PORT,.."))?;
-        Ok(Self { listener: name.to_uppercase(), voters: voters.parse()? })
-    }
-}
-
-impl fmt::Display for ListenerVoters {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}", self.listener, self.voters)
-    }
+/// The host, without the brackets of an IPv6 address, and the port; `None` unless the text has the form `host:port`.
+pub fn split_address(address: &str) -> Option<(&str, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    Some((host.trim_matches(['[', ']']), port.parse().ok()?))
 }
 
 /// Checks that a text has the form `host:port`, and returns it.
@@ -89,15 +69,6 @@ mod tests {
             ["", "3000", "x@a:1", "-1@a:1", "1@a", "1@:1", "1@a:70000", "1@a:1,1@b:2", "1@a:b:1", "1@a:1/x", "1@a b:1"]
         {
             assert!(wrong.parse::<Voters>().is_err(), "{wrong:?}");
-        }
-    }
-
-    #[test]
-    fn voters_of_a_listener_stand_behind_its_name() {
-        let there: ListenerVoters = "clients=1@a:1,2@b:2".parse().unwrap();
-        assert_eq!(there.to_string(), "CLIENTS=1@a:1,2@b:2");
-        for wrong in ["", "1@a:1", "=1@a:1", "A=", "A=1", "A:SSL=1@a:1", "A=1@a:1,B=2@b:2"] {
-            assert!(wrong.parse::<ListenerVoters>().is_err(), "{wrong:?}");
         }
     }
 }

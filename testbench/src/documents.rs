@@ -116,7 +116,7 @@ fn the_reference_has_every_verb_and_every_flag() {
         let text = text.unwrap_or_else(|| panic!("the reference does not have {name}"));
         for flag in flags(&verb) {
             let has = |text: &str| text.split(|c: char| c != '-' && !c.is_alphanumeric()).any(|word| word == flag);
-            // "what `migrate` takes" refers to the flags of that section.
+            // "what `preflight` takes" refers to the flags of that section.
             let borrowed = text.split("what `").skip(1).filter_map(|rest| text_of(rest.split_once("` takes")?.0));
             assert!(
                 has(text) || has(&shared) || borrowed.clone().any(has),

@@ -7,6 +7,7 @@
 //! - [`kafka`] runs Apache Kafka itself: real releases, their servers and tools;
 //! - [`interop`] has Kafka check what we write, and reads what Kafka wrote;
 //! - `harness` is a small real cluster with an operator; `twin` migrates one, and compares it with one that stays;
+//! - [`local_quorum`] runs several controllers on this machine;
 //! - `fate` makes a controller kill itself at a chosen step;
 //! - `bench` measures the log and the failover;
 //! - `fleet` takes a hundred stand-in brokers from ZooKeeper mode to KRaft mode;
@@ -40,6 +41,7 @@ mod harness;
 pub mod interop;
 #[cfg(feature = "trials")]
 pub mod kafka;
+pub mod local_quorum;
 #[cfg(feature = "trials")]
 mod order;
 #[cfg_attr(not(feature = "trials"), expect(dead_code, reason = "`demo` uses a part of it"))]

@@ -5,8 +5,11 @@ use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use controller::failure::Failure;
+use kafka_config::Properties;
 use serde_json::Value;
 use tokio::process::{Child, Command};
+
+use crate::local_quorum::write_controller_file;
 
 /// A run that takes longer than this is considered hung.
 pub(crate) const RUN_MAX: Duration = Duration::from_secs(600);
@@ -40,6 +43,16 @@ pub(crate) fn tested_program(given: Option<&Path>) -> Result<PathBuf, Failure> {
             .next("give --program the path of a build of zk2kraft")),
         None => program(),
     }
+}
+
+/// A command that runs a controller with the settings in the file `shared`, and `more`. Its own file is written beside `data_dir`.
+pub(crate) fn controller_command(shared: &Path, more: &Properties, data_dir: &Path) -> Result<Command, Failure> {
+    let settings = more.iter().fold(Properties::read(shared)?, |all, (key, value)| all.with(key, value));
+    let file = data_dir.with_added_extension("properties");
+    write_controller_file(&file, &settings, data_dir)?;
+    let mut command = this_program("controller")?;
+    command.arg(file);
+    Ok(command)
 }
 
 /// A command that runs this program with a verb. The child is killed when it is dropped.

@@ -37,7 +37,7 @@ const DOCUMENTS: [&str; 8] = [
 const INSTALLED: [(&str, &str); 5] = [
     ("zk2kraft/package/zk2kraft@.service", "usr/lib/systemd/system/zk2kraft@.service"),
     ("zk2kraft/package/sysusers.conf", "usr/lib/sysusers.d/zk2kraft.conf"),
-    ("zk2kraft/package/example.conf", "usr/share/doc/zk2kraft/example.conf"),
+    ("zk2kraft/package/example.properties", "usr/share/doc/zk2kraft/example.properties"),
     ("zk2kraft/package/postinst", "DEBIAN/postinst"),
     ("LICENSE", "usr/share/doc/zk2kraft/copyright"),
 ];

@@ -197,7 +197,7 @@ impl fmt::Display for RegistrationRefusal {
             Self::LogNotAskedFor => f.write_str("has not asked for the metadata log yet: it will retry"),
             Self::NoInterBrokerListener { wanted } => write!(
                 f,
-                "has no listener {wanted}, which the controllers need to reach it: set --inter-broker-listener to one that every broker has"
+                "has no listener {wanted}, which the controllers need to reach it: set their inter.broker.listener.name to one that every broker has"
             ),
             Self::NoLogDirectory => f.write_str("sent no log directory ids"),
             Self::ReservedDirectory(id) => write!(f, "has a log directory with the reserved id {id}"),

@@ -141,10 +141,10 @@ fn every_reason_of_every_broker_is_named() {
             "broker 1 belongs to cluster other (from /brokers/ids), but the controllers belong to \
              MkU3OEVBNTcwNTJENDM2Qg: correct one of the two",
             "broker 1 has inter.broker.protocol.version 3.8-IV0 (from /brokers/ids), but the controllers have \
-         metadata.version 3.9-IV0: make the two equal, or at least 3.0 with --one-restart",
-            "broker 1 has no listener INTERNAL, which the controllers need to reach it: set --inter-broker-listener to one that every broker has",
+         metadata.version 3.9-IV0: make the two equal, or at least 3.0 for one restart",
+            "broker 1 has no listener INTERNAL, which the controllers need to reach it: set their inter.broker.listener.name to one that every broker has",
             "broker 7 has 4 replicas but is not in /brokers/ids: start it, or move its replicas away",
-            "broker 3000 has no listener INTERNAL, which the controllers need to reach it: set --inter-broker-listener to one that every broker has",
+            "broker 3000 has no listener INTERNAL, which the controllers need to reach it: set their inter.broker.listener.name to one that every broker has",
             "broker 3000 is a broker with 2 replicas, but its id is also a controller's: choose another node id",
         ]
     );

@@ -62,7 +62,7 @@ fn advice(metadata: MetadataVersion, known: i16) -> Option<String> {
     match Followable::of(metadata, known) {
         Followable::Yes => None,
         Followable::UpTo(fitting) => {
-            Some(format!("{why}: start the controllers on new directories, with --metadata-version {fitting}"))
+            Some(format!("{why}: start the controllers on new directories, with zk2kraft.metadata.version={fitting}"))
         }
         Followable::Never => Some(format!("{why}: its release is too old to be taken over")),
     }
@@ -104,7 +104,7 @@ mod tests {
                 let fits = version <= newest.parse().unwrap();
                 let advice = advice(version, known);
                 assert_eq!(advice.is_none(), fits, "{version}: {advice:?}");
-                assert!(advice.is_none_or(|advice| advice.ends_with(&format!("--metadata-version {newest}"))));
+                assert!(advice.is_none_or(|advice| advice.ends_with(&format!("zk2kraft.metadata.version={newest}"))));
             }
         }
         assert!(advice(MetadataVersion::V3_9_IV0, 14).unwrap().ends_with("too old to be taken over"));

@@ -133,7 +133,7 @@ impl ChannelSecurity {
             (true, Some(_)) if self.logs_in_only_over_tls && !protocol.tls => Err(lacks(
                 protocol,
                 "credentials are only sent over TLS. Find out who has registered that listener; if it is meant to be \
-                 unencrypted, set security.protocol=SASL_PLAINTEXT in the file of --broker-client-config",
+                 unencrypted, set security.protocol=SASL_PLAINTEXT among the client's settings",
             )),
             (wanted, sasl) => Ok(ConnectionSecurity { sasl: sasl.as_ref().filter(|_| wanted), ..encrypted }),
         }

@@ -37,6 +37,7 @@ use std::net::IpAddr;
 use kafka_config::SecurityProtocol;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES, parse_address};
 use kafka_config::cluster_settings::{ClusterSettings, MismatchKind, compare, how_to_verify};
+use kafka_config::controller_config::keys;
 use metadata_core::shell_command;
 
 use super::sasl::{OAUTHBEARER, SaslMechanism};
@@ -66,7 +67,7 @@ const MIN_IN_SYNC: &str = "min.insync.replicas";
 const RELAYED_CONNECTIONS_MAX: u32 = 4_000;
 
 const MIGRATION_MODE: &str =
-    "leave out --one-restart, and restart each broker into migration mode first: see docs/migration-mode.md";
+    "remove the keys zk2kraft.relay.*, and restart each broker into migration mode first: see docs/migration-mode.md";
 
 /// The settings that decide whether a broker can be taken over, and later restarted.
 const LOOKED_AT: [&str; 18] = [
@@ -166,7 +167,7 @@ impl BrokerSettings {
     }
 
     /// The security protocol of the listener with this name; `None` if it is not configured.
-    fn protocol_of(&self, listener: &str) -> Option<SecurityProtocol> {
+    pub fn protocol_of(&self, listener: &str) -> Option<SecurityProtocol> {
         SecurityProtocol::in_map(self.get(PROTOCOL_MAP), listener).ok().flatten()
     }
 
@@ -356,9 +357,7 @@ fn other_listener(broker: &BrokerSettings, controllers: &ControllerSettings) -> 
         let cause = format!("the listener between brokers is {theirs}, but the controllers are at {ours}");
         (
             cause,
-            format!(
-                "start the controllers with --inter-broker-listener {theirs}, which must be the same on all brokers"
-            ),
+            format!("set the controllers' inter.broker.listener.name={theirs}, which must be the same on all brokers"),
         )
     })
 }
@@ -390,7 +389,7 @@ fn certificates_alone(broker: &BrokerSettings, controllers: &ControllerSettings)
                 "listener {between} authenticates brokers with mTLS only, with {settings}, but the controllers would not"
             );
             let remedy = format!(
-                "write {settings} into the controllers' configuration file, and name the brokers' authorities in --broker-listener-ca"
+                "write {settings} into the controllers' configuration file, and name the brokers' authorities in ssl.truststore.location"
             );
             return Some((cause, remedy));
         }
@@ -419,7 +418,7 @@ fn certificates_beside_sasl(broker: &BrokerSettings, controllers: &ControllerSet
             let cause =
                 format!("listener {listener} has {CLIENT_AUTH}={theirs} beside SASL, but the controllers have {ours}");
             let authorities =
-                if theirs == "none" { "" } else { ", and name its clients' authorities in --broker-listener-ca" };
+                if theirs == "none" { "" } else { ", and name its clients' authorities in ssl.truststore.location" };
             let key = key_at(listener, CLIENT_AUTH);
             (cause, format!("write {key}={theirs} into the controllers' configuration file{authorities}"))
         })
@@ -452,7 +451,7 @@ fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerSettings) ->
 }
 
 fn without_clients_of(listener: &str) -> String {
-    format!("leave out --client-listener {listener}, and restart the first broker right after `go`")
+    format!("remove {}, and restart the first broker right after `go`", keys::relay(listener))
 }
 
 fn authorizer_unknown(broker: &BrokerSettings, _: &ControllerSettings) -> Option<(String, String)> {
@@ -559,7 +558,7 @@ mod tests {
         let with_users = |users| [(AUTHORIZER, "kafka.security.authorizer.AclAuthorizer"), ("super.users", users)];
         let running = broker("PLAINTEXT", &with_users("${hidden:value}"));
         for (in_brokers_file, is_accepted, reason) in [
-            (None, "false", Some("--broker-config")),
+            (None, "false", Some("zk2kraft.brokers.config")),
             (Some("User:admin"), "false", None),
             (Some("User:other"), "false", Some("super.users=User:admin;User:other")),
             (None, "true", None),
@@ -611,7 +610,7 @@ mod tests {
                 "PLAINTEXT",
                 &[(BETWEEN_BROKERS, "out")],
                 &plain,
-                &[(Unfit::OtherListener, "--inter-broker-listener OUT")],
+                &[(Unfit::OtherListener, "inter.broker.listener.name=OUT")],
             ),
             ("SASL_PLAINTEXT", &[(MECHANISM, "PLAIN")], &plain, &[(Unfit::OtherProtocol, "IN:SASL_PLAINTEXT")]),
             ("PLAINTEXT", &[], &sasl, &[(Unfit::OtherProtocol, "IN:PLAINTEXT")]),
@@ -628,7 +627,7 @@ mod tests {
             ("SASL_PLAINTEXT", &[], &sasl, &[(Unfit::OtherKerberos, "keytab")]),
             ("PLAINTEXT", &[(MECHANISM, "GSSAPI")], &plain, &[]),
             ("SSL", &[], &tls, &[]),
-            ("SSL", &[(CLIENT_AUTH, "required")], &tls, &[(Unfit::CertificatesAlone, "--broker-listener-ca")]),
+            ("SSL", &[(CLIENT_AUTH, "required")], &tls, &[(Unfit::CertificatesAlone, "ssl.truststore.location")]),
             ("SSL", &[(CLIENT_AUTH, "required")], &mutual, &[]),
             ("SSL", &[(CLIENT_AUTH, "required"), (PRINCIPAL_RULES, "DEFAULT")], &mutual, &[]),
             ("SSL", &[(CLIENT_AUTH, "requested")], &mutual, &[(Unfit::CertificatesAlone, "ssl.client.auth=requested")]),
@@ -691,7 +690,7 @@ mod tests {
                 "PLAINTEXT",
                 &[(CLIENT_AUTH, "required")],
                 &clients_too,
-                &[(Unfit::CertificatesAlone, "--client-listener OUT")],
+                &[(Unfit::CertificatesAlone, "zk2kraft.relay.out")],
             ),
             ("PLAINTEXT", &[(AUTHORIZER, "org.apache.ranger.Own")], &guarded, &[(Unfit::AuthorizerUnknown, "ranger")]),
             ("PLAINTEXT", &[(AUTHORIZER, own)], &guarded, &[]),

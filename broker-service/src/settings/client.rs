@@ -1,8 +1,9 @@
-//! The file of `--broker-client-config`: the settings of a Kafka client that matter for connections to brokers in
-//! ZooKeeper mode. The broker's listener determines which of them a connection uses, but it can't switch off TLS for a login.
+//! The settings of a Kafka client that matter for connections to brokers in ZooKeeper mode.
+//! The broker's listener determines which of them a connection uses, but it can't switch off TLS for a login.
 
 use std::path::{Path, PathBuf};
 
+use kafka_config::controller_config::{QuorumConfig, keys};
 use kafka_config::{ConfigError, Properties, SecurityProtocol, jaas};
 
 use super::kerberos::{self, KRB5_CONF, SERVICE_NAME};
@@ -28,14 +29,24 @@ const KNOWN: [&str; 10] = [
     "ssl.truststore.type",
 ];
 
-/// Reads the file, and the files that it names.
+/// Reads a client's file, or the keys `zk2kraft.client.*` in a controller's, and the files that they name.
 ///
 /// # Errors
 /// A file can't be read or used, or TLS is not compiled in.
 pub fn channel_security(file: &Path) -> Result<ChannelSecurity, ConfigError> {
-    let settings = Settings::of(&kafka_config::load(file)?);
-    let security = settings.and_then(Settings::security);
-    security.map_err(|reason| ConfigError::new(format!("{}: {reason}", file.display())))
+    let mut client = kafka_config::load(file)?;
+    if client.get(keys::PROCESS_ROLES).map(str::trim) == Some("controller") {
+        client = QuorumConfig::of(client)?.client();
+    }
+    client_security(&client).map_err(|reason| ConfigError::new(format!("{}: {reason}", file.display())))
+}
+
+/// Interprets a client's settings, and reads the files that they name.
+///
+/// # Errors
+/// The key, and why its value can't be used; or a file can't be read.
+pub fn client_security(client: &Properties) -> Result<ChannelSecurity, String> {
+    Settings::of(client)?.security()
 }
 
 /// How one of Kafka's controllers connects to the others, according to its configuration file. Settings for their
@@ -70,8 +81,7 @@ pub fn among_controllers(file: &Properties) -> Result<(SecurityProtocol, Channel
             said(&format!("{}.sasl.jaas.config", mechanism.to_lowercase())).unwrap_or_default(),
         );
     }
-    let security = Settings::of(&client)?.security()?;
-    Ok((protocol, security))
+    Ok((protocol, client_security(&client)?))
 }
 
 /// The settings in the file.
@@ -126,7 +136,7 @@ impl Settings {
 }
 
 /// The reason why a key is refused.
-fn objection(key: &str) -> &'static str {
+pub(super) fn objection(key: &str) -> &'static str {
     match key {
         "ssl.truststore.password" | "ssl.keystore.password" => "has no effect on PEM files: remove it",
         "ssl.key.password" => {
@@ -144,7 +154,7 @@ fn objection(key: &str) -> &'static str {
 }
 
 /// Access to the settings with the key in every error. Values are not shown, because a misplaced one may be a password.
-struct Keys<'a>(&'a Properties);
+pub(super) struct Keys<'a>(pub(super) &'a Properties);
 
 impl<'a> Keys<'a> {
     /// The value, trimmed; `None` if it is missing or empty.
@@ -153,7 +163,7 @@ impl<'a> Keys<'a> {
     }
 
     /// The location of a store. Its type must be set, because Kafka's default is JKS.
-    fn pem(&self, store: &str) -> Result<Option<PathBuf>, String> {
+    pub(super) fn pem(&self, store: &str) -> Result<Option<PathBuf>, String> {
         let Some(location) = self.text(&format!("ssl.{store}.location"))? else { return Ok(None) };
         match self.text(&format!("ssl.{store}.type"))? {
             Some(kind) if kind.eq_ignore_ascii_case("PEM") => Ok(Some(location.into())),

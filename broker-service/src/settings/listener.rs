@@ -3,10 +3,13 @@
 use kafka_config::jaas::{self, USER};
 use kafka_config::{Properties, SecurityProtocol};
 
+use super::client::{Keys, objection};
 use super::kerberos;
 use crate::Secret;
 use crate::kerberos::{GSSAPI, KerberosService};
-use crate::wire::{PLAIN, PlainUsers};
+use crate::wire::{ClientCertificates, ListenerFiles, PLAIN, PlainUsers};
+
+const KEY_PASSWORD: &str = "ssl.key.password";
 
 /// The entry of `listener.security.protocol.map` for this listener.
 ///
@@ -32,9 +35,44 @@ pub struct BrokersListener {
     pub kerberos: Option<KerberosService>,
 }
 
-/// Kafka's rules for the names in certificates, if the file has any for this listener.
-pub fn principal_rules(properties: &Properties, listener: &str) -> Option<String> {
-    properties.at_listener(listener, "ssl.principal.mapping.rules").map(str::to_owned)
+/// The certificate of a controller's listener with this name, and those that it asks its clients for; `None` without TLS. As in
+/// Kafka, a key with the listener's prefix takes precedence. The files are not read.
+///
+/// # Errors
+/// The key, and why its value can't be used.
+pub fn listener_files(properties: &Properties, listener: &str) -> Result<Option<ListenerFiles>, String> {
+    let settings = BrokersListener::read(properties, listener)?;
+    let Some(protocol) = settings.protocol.filter(|protocol| protocol.tls) else { return Ok(None) };
+    let store = |store: &str, purpose: &str| {
+        let keys = ["location", "type", "password"].map(|it| format!("ssl.{store}.{it}"));
+        let found = keys.iter().filter_map(|key| Some((key, properties.at_listener(listener, key)?)));
+        let found = found.fold(Properties::new(), |all, (key, value)| all.with(key, value));
+        let [location, _, password] = &keys;
+        let file = Keys(&found)
+            .pem(store)?
+            .ok_or_else(|| format!("{location} is missing: set it to a PEM file with {purpose}"))?;
+        // Kafka's controller would not start with it after the hand-over.
+        found.get(password).map_or(Ok(file), |_| Err(format!("{password} {}", objection(password))))
+    };
+    let at_listener = |why: String| format!("listener {listener} is {protocol}, but {why}");
+    let keystore = store("keystore", "the controller's key and certificate").map_err(at_listener)?;
+    if properties.at_listener(listener, KEY_PASSWORD).is_some() {
+        return Err(at_listener(format!("{KEY_PASSWORD} {}", objection(KEY_PASSWORD))));
+    }
+    let authorities = || store("truststore", "the authorities of its clients' certificates").map_err(at_listener);
+    let clients = match (settings.asks_for_certificates, settings.is_optional) {
+        (false, _) => ClientCertificates::NotAsked,
+        (true, false) => ClientCertificates::Required(authorities()?),
+        (true, true) => ClientCertificates::Requested(authorities()?),
+    };
+    // Names come from certificates only where clients have no SASL user.
+    let rules = properties.at_listener(listener, "ssl.principal.mapping.rules").filter(|_| settings.by_certificate);
+    Ok(Some(ListenerFiles {
+        certificate: keystore.clone(),
+        key: keystore,
+        clients,
+        principal_rules: rules.map(str::to_owned),
+    }))
 }
 
 impl BrokersListener {
@@ -139,6 +177,37 @@ fn users(properties: &Properties, listener: &str) -> Result<(PlainUsers, Option<
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_listener_with_tls_has_the_certificates_that_kafka_would_give_it() {
+        use ClientCertificates::{NotAsked, Requested, Required};
+        const OWN: &str = "ssl.keystore.type=PEM\nssl.keystore.location=own\n";
+        const BOTH: &str =
+            "ssl.keystore.type=PEM\nssl.keystore.location=own\nssl.truststore.type=PEM\nssl.truststore.location=ca\n";
+        for (protocol, stores, more, expected) in [
+            ("SSL", BOTH, "", Ok(("own", NotAsked))),
+            ("SSL", OWN, "listener.name.a.ssl.keystore.location=other", Ok(("other", NotAsked))),
+            ("SSL", BOTH, "ssl.client.auth=required", Ok(("own", Required("ca".into())))),
+            ("SASL_SSL", BOTH, "ssl.client.auth=required", Ok(("own", NotAsked))),
+            ("SASL_SSL", BOTH, "listener.name.a.ssl.client.auth=requested", Ok(("own", Requested("ca".into())))),
+            ("SSL", "", "", Err("ssl.keystore.location is missing")),
+            ("SSL", OWN, "ssl.keystore.type=JKS", Err("ssl.keystore.type is not PEM")),
+            ("SSL", OWN, "ssl.keystore.password=x", Err("ssl.keystore.password has no effect")),
+            ("SSL", OWN, "ssl.key.password=x", Err("encrypted keys")),
+            ("SSL", OWN, "ssl.client.auth=required", Err("ssl.truststore.location is missing")),
+        ] {
+            let text = format!("listener.security.protocol.map=A:{protocol},B:PLAINTEXT\n{stores}{more}");
+            let properties = Properties::parse(&text).unwrap();
+            match (listener_files(&properties, "A").map(Option::unwrap), expected) {
+                (Ok(files), Ok((own, clients))) => {
+                    assert_eq!((files.key, files.clients), (own.into(), clients), "{text}")
+                }
+                (Err(why), Err(part)) => assert!(why.contains(part), "{text}: {why}"),
+                other => panic!("{text}: {other:?}"),
+            }
+            assert!(listener_files(&properties, "B").unwrap().is_none());
+        }
+    }
 
     const LOGINS: &str = "listener.name.ctrl.sasl.enabled.mechanisms=PLAIN\nlistener.name.ctrl.plain.sasl.jaas.config=\
                           org.apache.kafka.common.security.plain.PlainLoginModule required username=\"controller\" \

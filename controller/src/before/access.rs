@@ -38,7 +38,7 @@ pub(crate) async fn check_access(image: &MetadataImage, connector: &dyn ZkConnec
     Err(Failure::blocked("the cluster has access control entries, and this controller would not enforce them")
         .why(format!("there are some for {resource}, and authorizer.class.name is not set"))
         .next(
-            "set authorizer.class.name and super.users in --zookeeper-config as the brokers have them; an empty \
+            "set authorizer.class.name and super.users in the controllers' file as the brokers have them; an empty \
              authorizer.class.name= lets any client do anything",
         ))
 }

@@ -79,7 +79,7 @@ pub async fn look_if_reachable(connector: &dyn ZkConnector) -> Result<Result<See
         Err(error) => {
             let step = match &error {
                 ConnectError::NoChroot { .. } => {
-                    "check the chroot of --zookeeper: it must be the one in the brokers' zookeeper.connect"
+                    "check the chroot: it must be the one in the brokers' zookeeper.connect"
                 }
                 ConnectError::AuthFailed { .. } => CHECK_CREDENTIALS,
                 _ => "correct the configuration",
@@ -114,7 +114,7 @@ async fn look(session: &dyn ZkSession, place: String) -> Result<Seen, Failure> {
     let cluster_id = decode_cluster_id(&cluster.data).map_err(|error| {
         Failure::failed(format!("{} of ZooKeeper at {place} is not what Kafka writes", path::CLUSTER_ID))
             .because(&error)
-            .next("repair the znode, or check that --zookeeper names the brokers' ZooKeeper")
+            .next("repair the znode, or check that this is the brokers' ZooKeeper")
     })?;
     match (topics, alive) {
         (Some(ReadOutcome::Data(topics)), Some(ReadOutcome::Children(alive))) => {
@@ -126,7 +126,7 @@ async fn look(session: &dyn ZkSession, place: String) -> Result<Seen, Failure> {
             let missing = if topics.is_none() { path::TOPICS } else { path::BROKER_IDS };
             Err(Failure::failed(format!("the Kafka cluster in ZooKeeper at {place} is incomplete"))
                 .why(format!("{missing} does not exist, although every broker creates it when it starts"))
-                .next("check that --zookeeper names the brokers' ZooKeeper; if it does, restore it from a backup"))
+                .next("check that this is the brokers' ZooKeeper; if it does, restore it from a backup"))
         }
     }
 }
@@ -153,9 +153,9 @@ async fn no_cluster(session: &dyn ZkSession, place: &str) -> Failure {
     let failure = Failure::failed(format!("there is no Kafka cluster in ZooKeeper at {place}"))
         .why(format!("{} does not exist", path::CLUSTER_ID));
     match chroots_below(session).await.unwrap_or_default() {
-        found if found.is_empty() => failure.next(
-            "check the address and the chroot of --zookeeper: they must be those in the brokers' zookeeper.connect",
-        ),
+        found if found.is_empty() => {
+            failure.next("check the address and the chroot: they must be those in the brokers' zookeeper.connect")
+        }
         found => failure.next(format!(
             "there is a cluster below it: add the chroot, for example {place}{}",
             found.join(&format!(" or {place}"))

@@ -68,7 +68,7 @@ pub(crate) async fn check_secret(
         return Err(Failure::blocked("the log holds passwords, and ZooKeeper must have them encrypted")
             .why("password.encoder.secret is not set")
             .whys(names)
-            .next("set password.encoder.secret in --zookeeper-config to the brokers' own"));
+            .next("set password.encoder.secret in the controllers' file to the brokers' own"));
     };
     let session = match timeout(CONNECT_MAX, connector.connect()).await {
         Ok(Ok(session)) => session,
@@ -83,7 +83,7 @@ pub(crate) async fn check_secret(
         unreadable if unreadable.is_empty() => Ok(SecretCheck::Fits),
         unreadable => Err(Failure::blocked("ZooKeeper's passwords are encrypted with another secret")
             .whys(unreadable)
-            .next("set password.encoder.secret in --zookeeper-config to the brokers' own")),
+            .next("set password.encoder.secret in the controllers' file to the brokers' own")),
     }
 }
 

@@ -43,7 +43,7 @@ pub async fn connect(data_dir: &Path) -> Result<Option<UnixStream>, Failure> {
         Err(error) if is_absence(&error) => Ok(None),
         Err(error) => Err(Failure::failed(format!("can't open the control socket {}", socket.display()))
             .because(&error)
-            .next("run this as the user who runs `migrate`")),
+            .next("run this as the user who runs the controller")),
     }
 }
 

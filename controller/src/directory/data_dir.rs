@@ -52,7 +52,7 @@ impl DataDir {
                 ErrorKind::Corrupt => {
                     "restore that file from a backup of the data directory, or use a new data directory"
                 }
-                _ => "run this as the user who runs `migrate`, or fix the problem",
+                _ => "run this as the user who runs the controller, or fix the problem",
             };
             Failure::from(error).next(step)
         })?;
@@ -133,8 +133,8 @@ impl DataDir {
         }
         if self.node_id != node_id {
             return Err(Failure::failed(format!("{path} is the data directory of another node"))
-                .why(format!("it belongs to node {}, but --node-id is {node_id}", self.node_id))
-                .next(format!("use --node-id {}, or another data directory", self.node_id)));
+                .why(format!("it belongs to node {}, but node.id is {node_id}", self.node_id))
+                .next(format!("set node.id={}, or use another data directory", self.node_id)));
         }
         Ok(self)
     }
@@ -157,7 +157,7 @@ impl DirectoryHold {
         let was_used = lock.try_exists().map_err(|error| {
             Failure::failed(format!("can't access {}", lock.display()))
                 .because(&error)
-                .next("run this as the user who runs `migrate`, or fix the problem")
+                .next("run this as the user who runs the controller, or fix the problem")
         })?;
         if !was_used {
             return Ok(Self { _lock: None });
@@ -214,7 +214,7 @@ pub fn not_running(data_dir: &Path) -> Failure {
     let stopped = || {
         Failure::failed(format!("no controller holds {}", data_dir.display()))
             .why("its control socket does not answer, and only a running controller can make changes")
-            .next("start `migrate` with this --data-dir, and try again")
+            .next("start the controller of this directory, and try again")
     };
     who_holds(data_dir).or_else(|| Seal::check(data_dir, false).err()).unwrap_or_else(stopped)
 }

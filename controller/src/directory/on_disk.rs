@@ -87,7 +87,7 @@ impl LogOnDisk {
                 return Err(Failure::failed(format!("there is no image at offset {at} in {}", data_dir.display()))
                     .why(format!("the log ends at offset {}, and no batch ends at {at}", end.end_offset))
                     .next(
-                        "start `migrate` once: it repairs what a crash left behind, and brings ZooKeeper up to date",
+                        "start the controller once: it repairs what a crash left behind, and brings ZooKeeper up to date",
                     ));
             }
         };

@@ -17,7 +17,7 @@ pub use self::exit::Exit;
 pub type Fields = serde_json::Map<String, serde_json::Value>;
 
 /// The next step when ZooKeeper refuses the credentials.
-pub const CHECK_CREDENTIALS: &str = "check the credentials in --zookeeper-config: they must be the brokers'; if the \
+pub const CHECK_CREDENTIALS: &str = "check the credentials for ZooKeeper in the configuration file: they must be the brokers'; if the \
                                      brokers use a keytab, see docs/kerberos.md";
 
 /// The failure of a command.
@@ -241,7 +241,7 @@ impl From<ConnectError> for Failure {
             ConnectError::NoChroot { .. } => {
                 failure.next("take the chroot from the brokers' zookeeper.connect, after the last server")
             }
-            _ => failure.next("check the credentials, the TLS settings and the servers of --zookeeper-config"),
+            _ => failure.next("check the credentials, the TLS settings and the servers in the configuration file"),
         }
     }
 }

@@ -118,8 +118,8 @@ fn configs(image: &MetadataImage, judgement: &mut Judgement) {
 fn successor(standing: &Standing<'_>, judgement: &mut Judgement) {
     let Some(successor) = standing.successor else {
         judgement.blockers.push(
-            "this controller serves no brokers, so it is unknown how Kafka's would be reached: run it with \
-             --broker-listener"
+            "this controller serves no brokers, so it is unknown how Kafka's would be reached: set listeners \
+             in its file"
                 .to_owned(),
         );
         return;
@@ -129,7 +129,7 @@ fn successor(standing: &Standing<'_>, judgement: &mut Judgement) {
         let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
         judgement.blockers.push(format!(
             "Kafka's controllers would be configured with the voters {}, but the quorum has {}: restart our \
-             controllers one by one with a --broker-voters that names all of these",
+             controllers one by one with a controller.quorum.voters that names all of these",
             ids(&told),
             ids(standing.voters)
         ));

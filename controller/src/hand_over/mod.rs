@@ -27,4 +27,4 @@ pub use self::given::Given;
 pub use self::judge::{Judgement, Standing, judge};
 pub use self::left_behind::may_follow;
 pub use self::release::KafkaRelease;
-pub use self::successor::{KAFKA_PROPERTIES, OwnListener, Successor};
+pub use self::successor::{KAFKA_PROPERTIES, Successor};

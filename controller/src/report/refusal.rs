@@ -56,8 +56,8 @@ pub fn why_it_stopped(status: &Status) -> Option<Failure> {
         // The brokers themselves are the reason here. A failure to read their state would pass.
         (State::WaitForBrokers, None) if status.reason.is_some() && !status.serves_brokers => {
             Some(Failure::blocked("the brokers don't allow the migration").whys(reasons).next(
-                "serve the brokers with --broker-listener; use --unserved-brokers only if no client needs them, for \
-                 example in a rehearsal; if this controller's id belongs to a broker, choose another --node-id and a \
+                "set listeners, so that the controllers serve the brokers; use --unserved-brokers only if no client needs them, for \
+                 example in a rehearsal; if this controller's id belongs to a broker, choose another node.id and a \
                  new --data-dir",
             ))
         }

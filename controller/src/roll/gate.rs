@@ -84,8 +84,9 @@ impl Controller {
         lead(&*self.log).await?;
         let restarts = self.restarts.as_ref().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
         let path = self.data_dir.path.join(KAFKA_PROPERTIES);
+        let accepted = self.successor.as_ref().map(|it| it.accepted.text()).unwrap_or_default();
         let controller = blocking("the controller's configuration was not read", move || {
-            Ok(kafka_config::load(&path).map(|file| file.text()).map_err(|error| error.to_string()))
+            Ok(kafka_config::load(&path).map(|file| file.text() + &accepted).map_err(|error| error.to_string()))
         });
         Ok(restarts.look(&self.log.image(), id, controller.await?).await)
     }

@@ -493,7 +493,7 @@ fn not_opened_alone(error: Error, data_dir: &DataDir) -> Failure {
         return failure;
     }
     failure.next(
-        "one of several controllers can't decide this alone: start all of them with `migrate` again, including those \
+        "one of several controllers can't decide this alone: start all of them again, including those \
          in which a rollback was begun, and run `rollback` on the one that leads",
     )
 }

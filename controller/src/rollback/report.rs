@@ -315,7 +315,7 @@ fn steps(plan: &GiveBackPlan, state: ZkMigrationState, report: &RollbackReport) 
         steps.push(step(
             "seal the data directory".to_owned(),
             "nothing of this log is in ZooKeeper".to_owned(),
-            "no controller can claim ZooKeeper with it again; a new migration needs a fresh --data-dir, unless it uses --one-restart".to_owned(),
+            "no controller can claim ZooKeeper with it again; a new migration needs new data directories if the brokers have migration settings".to_owned(),
         ));
     }
     let before = match report.alive.as_slice() {

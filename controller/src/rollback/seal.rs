@@ -162,7 +162,7 @@ fn unread(file: &Path, error: &io::Error, is_seen: impl Fn(&Path) -> bool) -> Fa
             .why("it exists, so a rollback of this data directory was begun"),
     }
     .next(match error.kind() {
-        io::ErrorKind::PermissionDenied => "run this as the user who runs `migrate`, or give this user access",
+        io::ErrorKind::PermissionDenied => "run this as the user who runs the controller, or give this user access",
         _ => "fix the problem, then run this again",
     })
 }

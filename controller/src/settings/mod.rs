@@ -223,7 +223,7 @@ fn judge<'a>(answers: impl Iterator<Item = (NodeId, &'a Answer)>, own: &ClusterS
                 Code::BrokerNotAsked,
                 id,
                 format!("the settings can't be compared with the controllers': {why}"),
-                "check the controllers' --inter-broker-listener and --broker-client-config, and that they reach the \
+                "check inter.broker.listener.name and zk2kraft.client.* in the controllers' file, and that they reach the \
                  brokers",
             )),
         }

@@ -26,7 +26,7 @@ use crate::{Properties, is_secret};
 pub fn how_to_verify(settings: &[&str]) -> String {
     let lines: Vec<_> = settings.iter().map(|setting| format!("{ACCEPT_PREFIX}{setting}=true")).collect();
     format!(
-        "copy the server.properties of any broker to each controller, and start `migrate` with --broker-config and that \
+        "copy the server.properties of any broker to each controller, and set zk2kraft.brokers.config to that \
          file. If a value is not in it, compare it yourself, and accept it in the controllers' file: {}",
         lines.join(", ")
     )

@@ -25,7 +25,7 @@ pub use self::oauth::allowed_urls_option;
 use self::removed::advice;
 pub use self::startable::refusals;
 pub use self::with_controllers::in_kraft_mode;
-use crate::cluster_settings::{ACCEPT_PREFIX, Role, role_of};
+use crate::cluster_settings::{Role, role_of};
 use crate::definitions::{ConfigDefs, ConfigType};
 use crate::{BrokerConfig, Properties, Voters, is_secret};
 
@@ -95,11 +95,17 @@ impl BrokerConfig {
         controller
     }
 
+    /// The settings that KRaft still has, with their current names and values.
+    pub fn without_zookeeper(&self) -> Properties {
+        let mut kept = Properties::new();
+        self.keep(&mut kept);
+        kept
+    }
+
     /// The settings among these that a controller with a listener of this name needs.
-    pub fn of_controller(&self, listener: &str) -> Properties {
+    pub(crate) fn of_controller(&self, listener: &str) -> Properties {
         let listeners_own = format!("listener.name.{}.", listener.to_lowercase());
-        let (mut all, mut own) = (Properties::new(), Properties::new());
-        self.keep(&mut all);
+        let (all, mut own) = (self.without_zookeeper(), Properties::new());
         let has_plugin = all.keys().any(|key| role_of(key) == Some(Role::Plugin));
         let is_needed = |key: &str| is_controllers(key, has_plugin) || key.starts_with(&listeners_own);
         for (key, value) in all.iter().filter(|(key, _)| is_needed(key)) {
@@ -211,8 +217,8 @@ fn without_leftovers(key: &str, value: &str) -> String {
 /// Whether a controller needs this setting. Settings that Kafka does not know may belong to a plug-in, so they are
 /// needed if the controller has one.
 fn is_controllers(key: &str, has_plugin: bool) -> bool {
-    // Copied values may refer to the providers, and `next` reads from that file what the operator has accepted.
-    const PREFIXES: [&str; 4] = ["config.providers", "authorizer.", "ssl.", ACCEPT_PREFIX];
+    // Copied values may refer to the providers.
+    const PREFIXES: [&str; 3] = ["config.providers", "authorizer.", "ssl."];
     match role_of(key) {
         Some(role) => role.is_handed_over(),
         None if key.starts_with("listener.name.") => false,

@@ -130,18 +130,23 @@ public final class ForeignControllers {
         // leader.
         if (COUNT > 1) properties.setProperty("broker.session.timeout.ms", "5000");
         Login.addTo(properties);
-        Path file = folder.resolve("controller.properties");
-        try (Writer writer = Files.newBufferedWriter(file)) {
-            properties.store(writer, null);
+        // Some tests give the controller their brokers' settings.
+        properties.keySet().removeIf(key -> key.toString().matches("broker\\.id|process\\.roles|metadata\\.log\\.dir|controller\\.listener\\.names|zookeeper\\..*"));
+        properties.setProperty("controller.quorum.voters", voters(ports));
+        if (CERTIFICATE != null) {
+            properties.setProperty("listener.name.controller.ssl.keystore.type", "PEM");
+            properties.setProperty("listener.name.controller.ssl.keystore.location", CERTIFICATE);
         }
         Map<Integer, Integer> among = new TreeMap<>();
         for (int id : ports.keySet()) among.put(id, freePort());
         for (int id : ports.keySet()) {
-            List<String> arguments = new ArrayList<>(List.of("kraft-controller", "--json", "--broker-listener", "127.0.0.1:" + ports.get(id), "--broker-voters", voters(ports),
-                "--node-id", "" + id, "--data-dir", directory(id), "--cluster-id", clusterId, "--config", file.toString(),
-                "--metadata-version", metadataVersion));
-            if (COUNT > 1) arguments.addAll(List.of("--quorum-voters", voters(among)));
-            if (CERTIFICATE != null) arguments.addAll(List.of("--broker-listener-cert", CERTIFICATE, "--broker-listener-key", CERTIFICATE));
+            properties.putAll(Map.of("node.id", "" + id, "log.dirs", directory(id), "listeners", "CONTROLLER://127.0.0.1:" + ports.get(id)));
+            if (COUNT > 1) properties.setProperty("zk2kraft.quorum.voters", voters(among));
+            Path file = folder.resolve(id + ".properties");
+            try (Writer writer = Files.newBufferedWriter(file)) {
+                properties.store(writer, null);
+            }
+            List<String> arguments = List.of("kraft-controller", file.toString(), "--json", "--cluster-id", clusterId, "--metadata-version", metadataVersion);
             ControllerProcess member = new ControllerProcess(id, arguments, folder.resolve(id + ".log"));
             members.add(member);
             member.start();

@@ -23,7 +23,7 @@ import org.apache.kafka.test.TestUtils;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Has our controller take over the brokers of a test in ZooKeeper mode, by {@code migrate --one-restart} and {@code go}.
+ * Has our controller take over the brokers of a test in ZooKeeper mode, by {@code controller} and {@code go}.
  * That happens once the harness has started all its brokers, or after the first broker that a test starts itself.
  */
 public final class Takeover {
@@ -90,10 +90,8 @@ public final class Takeover {
     }
 
     private Takeover(KafkaServer broker) throws IOException, GeneralSecurityException {
-        settings = new TakeoverSettings(broker.config(), NODE_ID, folder);
-        List<String> arguments = new ArrayList<>(List.of("migrate", "--node-id", "" + NODE_ID, "--data-dir", dataDirectory()));
-        arguments.addAll(settings.flags);
-        controller = new ControllerProcess(NODE_ID, arguments, folder.resolve("controller.log"));
+        settings = new TakeoverSettings(broker.config(), NODE_ID, dataDirectory(), folder);
+        controller = new ControllerProcess(NODE_ID, List.of("controller", settings.controllerFile), folder.resolve("controller.log"));
         controller.start();
     }
 

@@ -7,7 +7,6 @@ import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.security.KeyStore;
 import java.security.cert.Certificate;
-import java.util.ArrayList;
 import java.util.Base64;
 import java.util.Collections;
 import java.util.HashMap;
@@ -31,11 +30,11 @@ import org.apache.kafka.common.security.JaasUtils;
 import org.apache.kafka.common.security.plain.PlainLoginModule;
 import scala.jdk.javaapi.CollectionConverters;
 
-/** What an operator would give to {@code migrate}, derived from a broker's configuration: flags, and the files that they name. */
+/** The controller's file as an operator would write it, derived from a broker's configuration, and the files that it names. */
 final class TakeoverSettings {
     private static final String KRB5_CONF = "java.security.krb5.conf";
 
-    final List<String> flags = new ArrayList<>();
+    final String controllerFile;
     /** The controller's port at each of the broker's listeners. */
     final Map<ListenerName, Integer> ports = new HashMap<>();
 
@@ -43,22 +42,23 @@ final class TakeoverSettings {
     private final Path folder;
     private final Properties controller = new Properties(), client = new Properties();
 
-    TakeoverSettings(KafkaConfig broker, int nodeId, Path folder) throws IOException, GeneralSecurityException {
+    TakeoverSettings(KafkaConfig broker, int nodeId, String dataDirectory, Path folder) throws IOException, GeneralSecurityException {
         this.broker = broker;
         this.folder = folder;
         Properties file = new Properties();
         broker.originals().forEach((key, value) -> {
             if (value != null) file.setProperty(key, text(value));
         });
-        file.stringPropertyNames().stream().filter(key -> !key.matches("(listener\\.name\\..*\\.)?(ssl|sasl)\\..*|zookeeper.metadata.migration.enable"))
+        file.stringPropertyNames().stream().filter(key -> !key.matches("(listener\\.name\\..*\\.)?(ssl|sasl)\\..*|zookeeper.metadata.migration.enable|broker.id|metadata.log.dir|controller.listener.names|controller.quorum.voters"))
             .forEach(key -> controller.setProperty(key, file.getProperty(key)));
         ListenerName between = broker.interBrokerListenerName();
-        flags.addAll(List.of("--broker-listener", "127.0.0.1:" + ForeignControllers.freePort(), "--inter-broker-listener", between.value()));
+        controller.putAll(Map.of("process.roles", "controller", "node.id", "" + nodeId, "log.dirs", dataDirectory,
+            "listeners", "CONTROLLER://127.0.0.1:" + ForeignControllers.freePort(), "inter.broker.listener.name", between.value()));
         for (EndPoint listener : CollectionConverters.asJava(broker.dataPlaneListeners())) {
             ListenerName name = listener.listenerName();
             ports.put(name, ForeignControllers.freePort());
             String address = nodeId + "@localhost:" + ports.get(name), protocol = listener.securityProtocol().name;
-            flags.addAll(name.equals(between) ? List.of("--one-restart", address) : List.of("--client-listener", name.value() + "=" + address));
+            controller.setProperty("zk2kraft.relay." + name.value(), address);
             if (protocol.startsWith("SASL")) addLogins(name);
             if (protocol.endsWith("SSL")) addCertificates(name);
         }
@@ -69,11 +69,12 @@ final class TakeoverSettings {
         // No broker comes in KRaft mode, but with an authorizer the controller refuses an anonymous listener for them.
         controller.setProperty("listener.name.controller.sasl.enabled.mechanisms", "PLAIN");
         controller.setProperty("listener.name.controller.plain.sasl.jaas.config", PlainLoginModule.class.getName() + " required user_broker=\"unused\";");
-        StringBuilder protocols = new StringBuilder(flags.contains("--broker-listener-cert") ? "CONTROLLER:SASL_SSL" : "CONTROLLER:SASL_PLAINTEXT");
+        StringBuilder protocols = new StringBuilder("CONTROLLER:SASL_PLAINTEXT");
         ports.keySet().forEach(name -> protocols.append("," + name.value() + ":" + broker.effectiveListenerSecurityProtocolMap().apply(name)));
         controller.setProperty("listener.security.protocol.map", protocols.toString());
-        flags.addAll(List.of("--zookeeper-config", write("controller", controller), "--broker-config", write("broker", file)));
-        if (!client.isEmpty()) flags.addAll(List.of("--broker-client-config", write("client", client)));
+        controller.setProperty("zk2kraft.brokers.config", write("broker", file));
+        client.forEach((key, value) -> controller.put("zk2kraft.client." + key, value));
+        controllerFile = write("controller", controller);
     }
 
     /** Tests use objects where a file has text. */
@@ -134,17 +135,16 @@ final class TakeoverSettings {
         String name = listener.value();
         String own = Files.writeString(folder.resolve(name + ".pem"), exportStore(settings, "keystore")).toString();
         String trusted = Files.writeString(folder.resolve(name + "-trusted.pem"), exportStore(settings, "truststore")).toString();
-        if (!flags.contains("--broker-listener-cert")) {
-            flags.addAll(List.of("--broker-listener-cert", own, "--broker-listener-key", own, "--broker-listener-ca", trusted));
-        }
+        Map<String, String> stores = Map.of("ssl.keystore.type", "PEM", "ssl.keystore.location", own, "ssl.truststore.type", "PEM", "ssl.truststore.location", trusted);
+        stores.forEach((key, value) -> controller.setProperty(listener.configPrefix() + key, value));
         String clientAuth = listener.configPrefix() + "ssl.client.auth";
         // Beside SASL, Kafka only reads the listener's own setting.
         boolean hasSasl = broker.effectiveListenerSecurityProtocolMap().apply(listener).name.startsWith("SASL");
         controller.setProperty(clientAuth, text(broker.originals().getOrDefault(clientAuth, hasSasl ? "none" : settings.get("ssl.client.auth"))));
         controller.setProperty(listener.configPrefix() + "ssl.principal.mapping.rules", text(settings.get("ssl.principal.mapping.rules")));
         if (!listener.equals(broker.interBrokerListenerName())) return;
-        client.putAll(Map.of("ssl.keystore.type", "PEM", "ssl.keystore.location", own, "ssl.truststore.type", "PEM",
-            "ssl.truststore.location", trusted, "ssl.endpoint.identification.algorithm", ""));
+        client.putAll(stores);
+        client.setProperty("ssl.endpoint.identification.algorithm", "");
     }
 
     /** The content of {@code keystore} or {@code truststore}, as PEM. */

@@ -6,16 +6,17 @@ use std::path::{Path, PathBuf};
 use controller::failure::{Failure, blocking};
 use controller::peak_resident_bytes_of;
 use kafka_config::Voters;
+use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
 use serde_json::Value;
 use zk2kraft::cli::ZooKeeper;
-use zk2kraft::fleet::{Fleet as OurControllers, FleetSpec, MemberProcess};
 
 use crate::bench::failover::watch::look;
 use crate::bench::not_written;
 use crate::interop::Whose;
 use crate::interop::lab::port;
 use crate::kafka::{ControllersSecurity, Kafka, KafkaServer, Program, Properties, Release, ServerSpec, quorum_leader};
+use crate::local_quorum::{LocalQuorum, LocalQuorumSpec, MemberProcess};
 use crate::own::{finished, program, this_program};
 use crate::seed::PASSWORD_ENCODER_SECRET;
 use crate::stand_in::StandIns;
@@ -35,7 +36,7 @@ pub(super) type Leadership = (i32, Option<i32>);
 pub(super) enum Controllers {
     /// Our controllers, with the addresses for brokers without migration settings and for clients.
     Ours {
-        controllers: OurControllers,
+        controllers: Box<LocalQuorum>,
         folder: PathBuf,
         among_brokers: Voters,
     },
@@ -68,25 +69,22 @@ impl Controllers {
     }
 
     fn ours(zookeeper: &ZooKeeper, folder: &Path, for_brokers: Voters) -> Result<Self, Failure> {
-        let config = folder.join("controllers.properties");
         // The seed has access control entries, which the stand-ins ignore.
         let settings = Properties::new()
             .with("zookeeper.connect", zookeeper.connector.describe())
             .with("password.encoder.secret", PASSWORD_ENCODER_SECRET)
             .with("authorizer.class.name", "");
-        settings.write(&config).map_err(|error| not_written(&config, &error))?;
         let among_brokers = voters(&ports()?);
-        let found_at = among_brokers.to_string();
-        let arguments = ["--zookeeper-config", &config.display().to_string(), "--one-restart", &found_at];
         let folder = folder.join("controllers");
-        let controllers = OurControllers::start(FleetSpec {
+        let controllers = LocalQuorum::start(LocalQuorumSpec {
             program: program()?,
             folder: folder.clone(),
             ids: IDS.map(NodeId).into(),
-            arguments: arguments.map(str::to_owned).into(),
+            settings: settings.with(&keys::relay("PLAINTEXT"), &among_brokers),
+            flags: Vec::new(),
             brokers: Some(for_brokers),
         })?;
-        Ok(Self::Ours { controllers, folder, among_brokers })
+        Ok(Self::Ours { controllers: Box::new(controllers), folder, among_brokers })
     }
 
     async fn kafkas(

@@ -7,16 +7,17 @@ use std::path::PathBuf;
 
 use controller::failure::Failure;
 use kafka_config::Voters;
+use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use zk2kraft::fleet::{Fleet, FleetSpec};
 
 use super::run::Run;
 use super::zookeeper::{Link, ZooKeeper};
 use crate::interop::lab::port;
 use crate::kafka::Properties;
+use crate::local_quorum::{LocalQuorum, LocalQuorumSpec};
 
 /// The id of the first controller. Brokers have lower ids.
 pub(crate) const FIRST_CONTROLLER: i32 = 3000;
@@ -27,14 +28,14 @@ pub(crate) struct Controllers {
     pub(crate) folder: PathBuf,
     /// Their way to ZooKeeper.
     pub(crate) link: Link,
-    /// The file of `--zookeeper-config` at their next start.
+    /// What their files have in common at their next start.
     pub(crate) settings: Properties,
     program: PathBuf,
     /// Their addresses for brokers in KRaft mode.
     pub(crate) voters: Voters,
-    /// Their addresses of `--one-restart`, with the host name `localhost`; `None` if the brokers have migration settings.
+    /// Their addresses in place of the listener between brokers, with the host name `localhost`; `None` if the brokers have migration settings.
     among_brokers: Option<Voters>,
-    fleet: Option<Fleet>,
+    fleet: Option<LocalQuorum>,
 }
 
 impl Controllers {
@@ -55,7 +56,7 @@ impl Controllers {
         })
     }
 
-    /// Leaves out `--one-restart` from their next start on.
+    /// Leaves out the relay from their next start on.
     pub(crate) fn expect_migration_settings(&mut self) {
         self.among_brokers = None;
     }
@@ -71,7 +72,7 @@ impl Controllers {
         self.folder.with_extension("properties")
     }
 
-    /// Has a shell run `script` before each later start. It may change the arguments in `$@`.
+    /// Has a shell run `script` before each later start. `$2` is the controller's file.
     pub(crate) fn precede_with(&mut self, script: &str) -> Result<(), Failure> {
         let wrapper = self.folder.with_extension("sh");
         let text = format!("#!/bin/sh\n{script}\n{}\n", shell_command!(r#"exec {} "$@""#, self.program));
@@ -86,15 +87,18 @@ impl Controllers {
     pub(crate) fn launch(&mut self, flags: &[&str]) -> Result<(), Failure> {
         self.kill();
         let file = self.file();
-        self.settings.write(&file).map_err(Failure::unwritten(&file))?;
-        let (file, among_brokers) = (file.display().to_string(), self.among_brokers.as_ref().map(Voters::to_string));
-        let mut usual = vec!["--zookeeper-config", &file, "--listen-metrics", "127.0.0.1:0", "--verbose"];
-        usual.extend(among_brokers.iter().flat_map(|addresses| ["--one-restart", addresses]));
-        self.fleet = Some(Fleet::start(FleetSpec {
+        let mut settings = self.settings.clone().with(keys::METRICS_LISTENER, "127.0.0.1:0");
+        if let Some(addresses) = &self.among_brokers {
+            settings
+                .set(&keys::relay(self.settings.get(keys::INTER_BROKER_LISTENER).unwrap_or("PLAINTEXT")), addresses);
+        }
+        settings.write(&file).map_err(Failure::unwritten(&file))?;
+        self.fleet = Some(LocalQuorum::start(LocalQuorumSpec {
             program: self.program.clone(),
             folder: self.folder.clone(),
             ids: self.voters.0.keys().copied().collect(),
-            arguments: usual.iter().chain(flags).map(|&it| it.to_owned()).collect(),
+            settings,
+            flags: ["--verbose"].iter().chain(flags).map(|&it| it.to_owned()).collect(),
             brokers: Some(self.voters.clone()),
         })?);
         Ok(())
@@ -119,7 +123,7 @@ impl Controllers {
     /// The exit codes of those that have ended by themselves; `None` stands for a signal.
     pub(crate) fn exit_codes(&self) -> Vec<Option<u8>> {
         let members = self.fleet.iter().flat_map(|fleet| fleet.members().values());
-        members.filter_map(|member| Some(member.ended()?.code)).collect()
+        members.filter_map(|member| Some(member.ended()?.code().and_then(|code| u8::try_from(code).ok()))).collect()
     }
 
     /// Whether the log of one of them has this text.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use broker_service::channel::{BrokerFiles, ChannelSecurity, SaslCredentials, SaslMechanism};
 use broker_service::{Secret, wire};
 use controller::failure::Failure;
+use kafka_config::controller_config::keys;
 use kafka_config::jaas::PLAIN_MODULE;
 
 use super::broker_mode::SECURITY_PROTOCOLS;
@@ -210,20 +211,22 @@ impl ControllersLogin {
         }
     }
 
-    /// The arguments of our controllers for their certificate, and for connections to brokers.
-    pub(super) fn arguments(&self) -> Vec<String> {
-        let (Some(own), Some(authorities)) = (self.file("own.pem"), self.file("ca.pem")) else { return Vec::new() };
-        let client = self.client_file(USER);
-        let own = own.display().to_string();
-        let flags = [
-            ("--broker-listener-cert", own.clone()),
-            ("--broker-listener-key", own),
-            ("--broker-listener-ca", authorities.display().to_string()),
-            ("--broker-listener-client-auth", "none".to_owned()),
-            ("--inter-broker-listener", BETWEEN_BROKERS.to_owned()),
-            ("--broker-client-config", client.display().to_string()),
-        ];
-        flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]).collect()
+    /// The settings of one of ours: those of Kafka's, and what it needs among the brokers.
+    ///
+    /// # Errors
+    /// The file with its login at the brokers can't be read.
+    pub(super) fn set_in_our_controller(&self, properties: &mut Properties) -> Result<(), Failure> {
+        self.set_in_controller(properties);
+        let (Some(own), Some(authorities)) = (self.file("own.pem"), self.file("ca.pem")) else { return Ok(()) };
+        for (store, file) in [("keystore", own), ("truststore", authorities)] {
+            properties.set(&format!("ssl.{store}.type"), "PEM");
+            properties.set(&format!("ssl.{store}.location"), file.display());
+        }
+        properties.set(keys::INTER_BROKER_LISTENER, BETWEEN_BROKERS);
+        for (key, value) in Properties::read(&self.client_file(USER))?.iter() {
+            properties.set(&format!("{}{key}", keys::CLIENT_PREFIX), value);
+        }
+        Ok(())
     }
 
     /// The settings for requests to controllers with this identity.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use broker_service::network::{Network, Tcp};
 use broker_service::wire::Stream;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use kafka_config::split_address;
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _, Request, StrBytes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -24,13 +25,8 @@ const CLIENT_ID: &str = "xtask-interop";
 
 /// The listener at `host:port` on this machine, without TLS or a login.
 pub(crate) fn loopback_endpoint(address: &str) -> Result<metadata_core::image::Endpoint, String> {
-    let (_, port) = split_address(address)?;
+    let (_, port) = split_address(address).ok_or("it is not host:port")?;
     Ok(metadata_core::image::Endpoint { host: "localhost".to_owned(), port, security_protocol: 0 })
-}
-
-fn split_address(address: &str) -> Result<(&str, u16), String> {
-    let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    parts.ok_or_else(|| format!("{address} is not host:port"))
 }
 
 /// The loopback interface, with connections that come from this address, such as 127.0.0.9.
@@ -75,7 +71,7 @@ impl KafkaConnection {
     /// The same in any network.
     pub(crate) async fn open_in(network: &dyn Network, address: &str) -> Result<Self, String> {
         let failed = |reason: String| format!("no connection with {address}: {reason}");
-        let (host, port) = split_address(address)?;
+        let (host, port) = split_address(address).ok_or_else(|| failed("it is not host:port".to_owned()))?;
         let connecting = network.connect(host, port);
         let stream = match timeout(ANSWER_MAX, connecting).await {
             Ok(connected) => connected.map_err(|error| failed(error.to_string()))?,

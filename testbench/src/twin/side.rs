@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use controller::failure::Failure;
 use kafka_config::address_limits::{BROKERS_PREFIX, PER_IP_OVERRIDES};
+use kafka_config::controller_config::keys;
 
 use super::access::{BANNED_HOST, Listeners, SESSION};
 use super::broker_view::read_settings;
@@ -38,8 +39,6 @@ pub(super) struct Side<'a> {
     /// Whether a fault has destroyed replicas, which differ between the clusters unless they were assigned.
     pub(super) has_lost_replicas: bool,
     pub(super) uses_migration_settings: bool,
-    /// The controllers' flags that depend on the brokers.
-    pub(super) controller_flags: Vec<String>,
     pub(super) kafka_controller: Option<KafkaServer>,
     /// The brokers' addresses at that listener.
     client_addresses: Vec<String>,
@@ -79,14 +78,14 @@ impl<'a> Side<'a> {
             }
         }
         let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
-        let mut controller_flags = vec!["--broker-config".to_owned(), file];
+        cluster.controllers.settings.set(keys::BROKER_FILE, file);
         let uses_migration_settings = settings.uses_migration_settings;
         let mut controller_client_address = None;
         if uses_migration_settings {
             cluster.controllers.expect_migration_settings();
         } else if settings.is_secured {
             let address = controller_client_address.insert(format!("localhost:{}", port()?));
-            controller_flags.extend(["--client-listener".to_owned(), format!("CLIENT={FIRST_CONTROLLER}@{address}")]);
+            cluster.controllers.settings.set(&keys::relay("CLIENT"), format!("{FIRST_CONTROLLER}@{address}"));
         }
         cluster.start_brokers().await?;
         let stage = Stage::ZooKeeper;
@@ -97,7 +96,6 @@ impl<'a> Side<'a> {
             fault: None,
             has_lost_replicas: false,
             uses_migration_settings,
-            controller_flags,
             kafka_controller: None,
             client_addresses,
             controller_client_address,

@@ -81,8 +81,7 @@ impl Side<'_> {
         if let Some(controller) = &mut self.kafka_controller {
             return controller.restart().await.map_err(failed("Kafka's controller does not start again"));
         }
-        let flags: Vec<_> = self.controller_flags.iter().map(String::as_str).chain(flags.iter().copied()).collect();
-        self.cluster.start_controllers_with(&flags).await?;
+        self.cluster.start_controllers_with(flags).await?;
         match self.stage {
             Stage::DualWrite(_) => self.wait_for_dual_write().await,
             _ => Ok(()),

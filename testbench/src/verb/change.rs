@@ -303,7 +303,7 @@ fn resource(text: &str) -> Result<(ResourceType, String), String> {
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let data_dir = args.data_dir.ok_or_else(|| {
-        Failure::usage("no controller was given").next("add --data-dir DIR, the directory of the running `migrate`")
+        Failure::usage("no controller was given").next("add --data-dir DIR, the directory of a running controller")
     })?;
     let data_dir = leader_dir(&data_dir).await?;
     let request = args.what.request()?;

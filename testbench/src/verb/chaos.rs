@@ -10,11 +10,12 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use controller::failure::Failure;
+use kafka_config::Properties;
 use serde_json::Value;
 use tokio::process::{Child, Command};
 use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs};
 
-use crate::own::{Counts, counted, end, finished, output, this_program, wait_for_dual_write};
+use crate::own::{Counts, controller_command, counted, end, finished, output, this_program, wait_for_dual_write};
 use crate::seed::{Random, SeedOptions};
 use crate::zookeeper::named_or_started;
 
@@ -173,7 +174,7 @@ fn conclude(kills: u32, interrupted: u32, changed: Changed, counts: Counts) -> V
 }
 
 fn started(mut migration: Command) -> Result<Child, Failure> {
-    migration.spawn().map_err(|error| Failure::failed("can't start migrate").because(&error))
+    migration.spawn().map_err(|error| Failure::failed("can't start the controller").because(&error))
 }
 
 impl Cluster {
@@ -211,16 +212,16 @@ impl Cluster {
         Ok(command)
     }
 
-    fn migration(&self, arguments: &[&str]) -> Result<Command, Failure> {
-        let mut command = self.served_migration(arguments)?;
-        command.arg("--unserved-brokers");
+    /// A controller that serves no brokers.
+    fn controller(&self, flags: &[&str]) -> Result<Command, Failure> {
+        let mut command = controller_command(&self.config, &Properties::new(), &self.data_dir)?;
+        command.arg("--unserved-brokers").args(flags);
         Ok(command)
     }
 
-    /// Starts a migration as a child process. Its output is discarded, because a full pipe would block it.
-    fn served_migration(&self, arguments: &[&str]) -> Result<Command, Failure> {
-        let mut command = self.command("migrate", arguments)?;
-        command.arg("--zookeeper-config").arg(&self.config);
+    /// The same without output, because a full pipe would block it.
+    fn migration(&self, flags: &[&str]) -> Result<Command, Failure> {
+        let mut command = self.controller(flags)?;
         command.stdout(Stdio::null()).stderr(Stdio::null());
         Ok(command)
     }
@@ -238,9 +239,7 @@ impl Cluster {
     }
 
     async fn migrate_until_dual_write(&self) -> Result<(), Failure> {
-        let mut command = self.command("migrate", &["--until", "dual-write"])?;
-        command.arg("--unserved-brokers").arg("--zookeeper-config").arg(&self.config);
-        finished("migrate", command).await.map(drop)
+        finished("the controller", self.controller(&["--until", "dual-write"])?).await.map(drop)
     }
 
     /// Makes changes through a running controller and kills the controller meanwhile. Returns how many records the

@@ -8,46 +8,25 @@ use std::time::Duration;
 use controller::control::ControlServer;
 use controller::failure::Failure;
 use controller::{Controller, ControllerOptions, DataDir, fresh_uuid};
-use kafka_config::{Properties, Voters};
-use metadata_core::id::NodeId;
+use kafka_config::controller_config::{ControllerConfig, keys};
+use kafka_config::{Properties, SecurityProtocol};
 use metadata_core::metadata_version::MetadataVersion;
-use store_zk::client::config::ZkSettings;
-use zk2kraft::cli::{BrokersArgs, Interrupt, Outcome, QuorumArgs, Shell, VerbResult, ZooKeeperArgs};
+use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, unusable_file};
 
-/// This address is never connected to: a log that begins with the migration flag off was created in KRaft mode.
-const WITHOUT_ZOOKEEPER: &str = "zookeeper.connect=localhost:1\nzookeeper.metadata.migration.enable=false\n";
+/// The settings that the file need not have. Its ZooKeeper is never connected to: a log that begins with the migration flag off
+/// was created in KRaft mode.
+const DEFAULTS: &str =
+    "process.roles=controller\nnode.id=3000\nlisteners=CONTROLLER://127.0.0.1:9093\nzookeeper.connect=localhost:1";
 
 /// Pause between two polls of a log that has no records yet.
 const POLL: Duration = Duration::from_millis(10);
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The address to listen on for brokers
-    #[arg(long, default_value = "127.0.0.1:9093", value_name = "HOST:PORT")]
-    broker_listener: String,
-
-    /// The addresses at which brokers reach all controllers [default: only this one]
-    #[arg(long, value_name = "ID@HOST:PORT,..")]
-    broker_voters: Option<Voters>,
-
-    /// Serve brokers over TLS with this certificate (PEM)
-    #[arg(long, value_name = "FILE", requires = "broker_listener_key")]
-    broker_listener_cert: Option<PathBuf>,
-
-    /// The certificate's private key (PEM)
-    #[arg(long, value_name = "FILE", requires = "broker_listener_cert")]
-    broker_listener_key: Option<PathBuf>,
-
-    #[command(flatten)]
-    quorum: QuorumArgs,
-
-    /// The controller's id, which no broker may have
-    #[arg(long, default_value_t = 3000, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
-    node_id: i32,
-
-    /// Keep the log in this directory [default: a temporary folder]
-    #[arg(long, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
+    /// The controller's file, as for `zk2kraft controller`, but without ZooKeeper [default: node 3000 at 127.0.0.1:9093, in a
+    /// temporary folder]
+    #[arg(value_name = "FILE")]
+    file: Option<PathBuf>,
 
     /// The cluster's id, the same for all controllers [default: that of the data directory, or a new one]
     #[arg(long, value_name = "ID")]
@@ -56,56 +35,40 @@ pub(crate) struct Args {
     /// The metadata.version of a new log
     #[arg(long, value_name = "VERSION", default_value_t = MetadataVersion::LATEST_PRODUCTION)]
     metadata_version: MetadataVersion,
-
-    /// A configuration file of a Kafka controller, for authentication and authorization of clients
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
 }
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let interrupt = Interrupt::listen()?;
-    let file = ZooKeeperArgs { zookeeper: None, zookeeper_config: args.config.clone() };
-    let listener = BrokersArgs {
-        broker_listener: Some(args.broker_listener.clone()),
-        broker_voters: args.broker_voters.clone(),
-        broker_listener_cert: args.broker_listener_cert.clone(),
-        broker_listener_key: args.broker_listener_key.clone(),
-        controller_listener_name: "CONTROLLER".to_owned(),
-        ..BrokersArgs::default()
-    };
-    let own = NodeId(args.node_id);
-    let temporary = match &args.data_dir {
-        Some(_) => None,
-        None => Some(
-            tempfile::tempdir().map_err(|error| Failure::failed("can't create a temporary folder").because(&error))?,
-        ),
-    };
-    let folder = temporary.as_ref().map(|folder| folder.path().join("controller"));
-    let path = args.data_dir.clone().or(folder).unwrap_or_default();
-    let cluster_id = match (&args.cluster_id, DataDir::read(&path)?) {
+    let temporary =
+        tempfile::tempdir().map_err(|error| Failure::failed("can't create a temporary folder").because(&error))?;
+    let defaults = Properties::parse(DEFAULTS)?.with(keys::LOG_DIRS, temporary.path().join("controller").display());
+    let given = args.file.as_deref().map(Properties::read).transpose()?.unwrap_or_default();
+    let settings = given.iter().fold(defaults, |all, (key, value)| all.with(key, value));
+    let unusable = |error| unusable_file(args.file.as_deref().unwrap_or(Path::new("the defaults")), &error);
+    let config = ControllerConfig::of(settings.with("zookeeper.metadata.migration.enable", false)).map_err(unusable)?;
+    let (own, path) = (config.node_id, &config.data_dir);
+    let cluster_id = match (&args.cluster_id, DataDir::read(path)?) {
         (Some(named), _) => named.clone(),
         (None, Some(found)) => found.cluster_id,
         (None, None) => fresh_uuid()?.to_string(),
     };
-    let mut serving = file.serving()?;
+    let mut options = ControllerOptions::from_config(&config).map_err(unusable)?;
+    (options.metadata_version, options.successor) = (args.metadata_version, None);
     // There are no access control entries from elsewhere that would need an authorizer.
-    serving.says_who_judges = true;
-    for note in &serving.notes {
+    options.serving.says_who_judges = true;
+    for note in &options.serving.notes {
         shell.note(format_args!("note: {note}"));
     }
-    let settings = ZkSettings::from_properties(&Properties::parse(WITHOUT_ZOOKEEPER)?, &|_| Ok(String::new()))?;
-    let options = ControllerOptions {
-        brokers: listener.serve(own, args.quorum.quorum_voters.as_ref(), &file)?,
-        peers: args.quorum.peers(own)?,
-        serving,
-        metadata_version: args.metadata_version,
-        ..ControllerOptions::new(settings.client.connector()?, settings)
-    };
+    let protocol = options.brokers.as_ref().and_then(|it| it.agreed.file.protocol_of(&config.quorum.listener_name));
     let data_dir = DataDir::prepared(path.clone(), own, cluster_id, args.metadata_version).await?;
     let controller = Arc::new(Controller::start(options, data_dir.clone()).await?);
-    let reached = Reached { voters: listener.voters(own), protocol: listener.security(&file)? };
+    let reached = Reached {
+        voters: config.quorum.voters.unwrap_or_default().to_string(),
+        protocol: protocol.unwrap_or(SecurityProtocol::PLAINTEXT).name(),
+        is_temporary: path.starts_with(temporary.path()),
+    };
     let result = tokio::select! {
-        result = serve(&controller, &data_dir, &args, &reached, shell) => result,
+        result = serve(&controller, &data_dir, &reached, shell) => result,
         () = interrupt.requested() => Ok(Outcome::printed()),
     };
     let stopped = controller.stop().await;
@@ -119,25 +82,21 @@ struct Reached {
     voters: String,
     /// Kafka's name of the security protocol.
     protocol: &'static str,
+    /// Whether the log is deleted at the end.
+    is_temporary: bool,
 }
 
 /// Serves until the controller ends by itself.
-async fn serve(
-    controller: &Arc<Controller>,
-    data_dir: &DataDir,
-    args: &Args,
-    reached: &Reached,
-    shell: &Shell,
-) -> VerbResult {
+async fn serve(controller: &Arc<Controller>, data_dir: &DataDir, reached: &Reached, shell: &Shell) -> VerbResult {
     while controller.status().await.metadata_version.is_none() {
         tokio::time::sleep(POLL).await;
     }
     let _server = ControlServer::start(&data_dir.path, Arc::<Controller>::clone(controller))?;
-    announce(data_dir, args, reached, shell);
+    announce(data_dir, reached, shell);
     Err(controller.ended().await)
 }
 
-fn announce(data_dir: &DataDir, args: &Args, Reached { voters, protocol }: &Reached, shell: &Shell) {
+fn announce(data_dir: &DataDir, Reached { voters, protocol, is_temporary }: &Reached, shell: &Shell) {
     let DataDir { path, cluster_id, .. } = data_dir;
     shell.say(format_args!("the controller is ready; Ctrl-C stops it. A broker needs this in its configuration"));
     shell.say("");
@@ -151,8 +110,8 @@ fn announce(data_dir: &DataDir, args: &Args, Reached { voters, protocol }: &Reac
     shell.say(format_args!(
         "and a directory formatted for cluster {cluster_id}: kafka-storage.sh format -t {cluster_id} -c FILE"
     ));
-    if args.data_dir.is_none() {
-        shell.note("its log is deleted when it stops; use --data-dir to keep it");
+    if *is_temporary {
+        shell.note("its log is deleted when it stops; set log.dirs in its file to keep it");
     }
     let ready = Outcome::done()
         .field("cluster_id", cluster_id)

@@ -85,7 +85,7 @@ async fn without_a_controller_no_change_is_made() {
     let ended = cluster.ask("change", &["topic", "delete", "t"]).await;
     assert_eq!(ended.code, Some(1));
     assert!(
-        ended.stderr.contains("no controller holds") && ended.stderr.contains("start `migrate`"),
+        ended.stderr.contains("no controller holds") && ended.stderr.contains("start the controller"),
         "{}",
         ended.stderr
     );

@@ -6,12 +6,14 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kafka_config::Properties;
 use serde_json::Value;
 use store_zk::client::config::{Credentials, Secret, ZkClientConfig};
 use store_zk::client::{ZkConnector, ZkSession};
 use store_zk::testkit::server::{ServerOptions, ZkServer};
 use store_zk::testkit::{shared_server, unique_path};
 use tempfile::TempDir;
+use testbench::local_quorum::write_controller_file;
 use testbench::seed::{self, Blueprint, HeldBrokers, Manifest, PASSWORD_ENCODER_SECRET, SeedOptions};
 use tokio::time::{Instant, sleep};
 use zk2kraft::cli::{Interrupt, Progress};
@@ -141,23 +143,21 @@ impl Cluster {
         HeldBrokers::register(self.connector().await.as_ref(), self.blueprint.brokers().collect(), false).await.unwrap()
     }
 
-    /// The flags of `migrate` for this cluster and its data directory, then `more`.
-    pub(crate) fn migrate_flags(&self, more: &[&str]) -> Vec<String> {
-        let own = [
-            "migrate".to_owned(),
-            "--json".to_owned(),
-            "--zookeeper-config".to_owned(),
-            self.path("kafka.properties"),
-            "--data-dir".to_owned(),
-            self.data_dir(),
-        ];
-        own.into_iter().chain(more.iter().map(|flag| (*flag).to_owned())).collect()
+    /// Writes the file of a controller with this cluster's settings, and returns the arguments that start it. `more` has flags, and
+    /// lines for the file, such as `node.id=2`.
+    pub(crate) fn controller_arguments(&self, more: &[&str]) -> Vec<String> {
+        let (lines, flags): (Vec<&str>, Vec<&str>) = more.iter().partition(|word| word.contains('='));
+        let shared = fs::read_to_string(self.file("kafka.properties")).unwrap();
+        let settings = Properties::parse(&format!("{shared}\n{}", lines.join("\n"))).unwrap();
+        let (file, data_dir) = (self.path("controller.properties"), self.data_dir());
+        write_controller_file(file.as_ref(), &settings, settings.get("log.dirs").unwrap_or(&data_dir).as_ref())
+            .unwrap();
+        ["controller", &file, "--json"].into_iter().chain(flags).map(str::to_owned).collect()
     }
 
-    /// Runs `migrate` to its end.
+    /// Runs a controller to its end.
     pub(crate) async fn migrate(&self, more: &[&str]) -> Ended {
-        let flags = self.migrate_flags(more);
-        xtask(&flags.iter().map(String::as_str).collect::<Vec<_>>()).await
+        xtask(&self.controller_arguments(more).iter().map(String::as_str).collect::<Vec<_>>()).await
     }
 
     /// Runs a verb on the data directory, with `--json`.
@@ -175,7 +175,7 @@ impl Cluster {
     }
 }
 
-/// A `migrate` in the background. Dropping it kills it, so that a failed test leaves nothing behind.
+/// A controller in the background. Dropping it kills it, so that a failed test leaves nothing behind.
 pub(crate) struct Running<'a> {
     cluster: &'a Cluster,
     child: Child,
@@ -206,7 +206,7 @@ impl<'a> Running<'a> {
     pub(crate) async fn start_until(cluster: &'a Cluster, flags: &[&str], reached: impl Fn(&Value) -> bool) -> Self {
         let log = fs::File::options().create(true).append(true).open(cluster.file("migrate.log")).unwrap();
         let child = Command::new(env!("CARGO_BIN_EXE_testbench"))
-            .args(cluster.migrate_flags(flags))
+            .args(cluster.controller_arguments(flags))
             .stdout(Stdio::piped())
             .stderr(log)
             .spawn()
@@ -219,7 +219,7 @@ impl<'a> Running<'a> {
                 return running;
             }
             let log = || fs::read_to_string(cluster.file("migrate.log")).unwrap_or_default();
-            assert!(running.child.try_wait().unwrap().is_none(), "migrate has ended: {}", log());
+            assert!(running.child.try_wait().unwrap().is_none(), "the controller has ended: {}", log());
             assert!(Instant::now() < deadline, "{:#?}\n{}", status.object, log());
             sleep(Duration::from_millis(50)).await;
         }

@@ -14,7 +14,7 @@ async fn until_dual_write_ends_when_zookeeper_has_everything() {
     let ended = cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await;
     assert_eq!(ended.code, Some(0), "{ended:#?}");
     let object = &ended.object;
-    assert_eq!((&object["ok"], &object["verb"]), (&true.into(), &"migrate".into()));
+    assert_eq!((&object["ok"], &object["verb"]), (&true.into(), &"controller".into()));
     assert_eq!(object["driver_state"], "DUAL_WRITE");
     assert_eq!(object["migration_state"], "MIGRATION");
     assert_eq!(object["lag_records"], 0);

@@ -29,19 +29,16 @@ async fn a_zookeeper_that_does_not_answer_is_named_in_bounded_time() {
     let cluster = Cluster::seeded(20).await;
     let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
     let closed = format!("127.0.0.1:{port}");
-    let quick = cluster.path("quick.properties");
-    fs::write(&quick, format!("zookeeper.connect={closed}\nzookeeper.connection.timeout.ms=1500\n")).unwrap();
-    let flags = ["migrate", "--json", "--zookeeper-config", &quick, "--data-dir", &cluster.data_dir()];
-    assert_refused(&xtask(&flags).await, 1, &[&closed, "check that the servers run"]);
+    let ended =
+        cluster.migrate(&[&format!("zookeeper.connect={closed}"), "zookeeper.connection.timeout.ms=1500"]).await;
+    assert_refused(&ended, 1, &[&closed, "check that the servers run"]);
     assert_nothing_was_made(&cluster);
 }
 
 #[tokio::test]
 async fn a_chroot_that_is_not_there_or_holds_no_cluster_is_named() {
     let cluster = Cluster::seeded(21).await;
-    let data_dir = cluster.data_dir();
-    let at =
-        async |zookeeper: &str| xtask(&["migrate", "--json", "--zookeeper", zookeeper, "--data-dir", &data_dir]).await;
+    let at = async |zookeeper: &str| cluster.migrate(&[&format!("zookeeper.connect={zookeeper}")]).await;
     assert_refused(&at(&format!("{}/absent", cluster.place)).await, 1, &["/absent"]);
 
     // The given path is one level above the cluster.
@@ -90,7 +87,7 @@ async fn brokers_that_nobody_would_serve_are_all_listed() {
     let alive = cluster.migrate(&[]).await;
     assert_refused(&alive, 3, &["broker 1 is alive", "broker 6 is alive", "--unserved-brokers"]);
     assert_eq!(alive.object["reasons"].as_array().unwrap().len(), cluster.manifest.brokers.len());
-    let taken = cluster.migrate(&["--unserved-brokers", "--node-id", "2"]).await;
+    let taken = cluster.migrate(&["--unserved-brokers", "node.id=2"]).await;
     assert_refused(&taken, 3, &["node id 2 belongs to a broker"]);
     assert_nothing_was_made(&cluster);
     brokers.release().await;
@@ -102,14 +99,13 @@ async fn another_clusters_directory_is_refused_by_name() {
     assert_eq!(one.migrate(&["--unserved-brokers", "--until", "dual-write"]).await.code, Some(0));
     let config = other.path("kafka.properties");
     let data_dir = one.data_dir();
-    let flags = ["migrate", "--json", "--unserved-brokers", "--zookeeper-config", &config, "--data-dir", &data_dir];
     let ids = [one.manifest.cluster_id.as_str(), other.manifest.cluster_id.as_str()];
-    assert_refused(&xtask(&flags).await, 1, &ids);
+    assert_refused(&other.migrate(&["--unserved-brokers", &format!("log.dirs={data_dir}")]).await, 1, &ids);
     let verify = ["verify", "--json", "--zookeeper-config", &config, "--data-dir", &data_dir];
     assert_refused(&xtask(&verify).await, 1, &ids);
     let session = other.session().await;
     assert_eq!(session.exists("/migration").await.unwrap(), None, "nothing was claimed");
-    let node = one.migrate(&["--unserved-brokers", "--node-id", "3001"]).await;
+    let node = one.migrate(&["--unserved-brokers", "node.id=3001"]).await;
     assert_refused(&node, 1, &["node 3000", "3001"]);
 }
 
@@ -123,11 +119,9 @@ async fn a_zookeeper_that_another_log_has_claimed_is_refused_and_its_advice_work
     for _ in 0..2 {
         assert_eq!(cluster.migrate(&until).await.code, Some(0));
     }
-    let (other, config) = (cluster.path("other"), cluster.path("kafka.properties"));
-    let begin = |node: &'static str| {
-        let flags = ["migrate", "--json", "--zookeeper-config", &config, "--data-dir", &other, "--node-id", node];
-        let flags: Vec<String> = flags.into_iter().chain(until).map(str::to_owned).collect();
-        async move { xtask(&flags.iter().map(String::as_str).collect::<Vec<_>>()).await }
+    let other = cluster.path("other");
+    let begin = async |node: &str| {
+        cluster.migrate(&[&[&format!("log.dirs={other}")[..], &format!("node.id={node}")], &until[..]].concat()).await
     };
     assert_refused(&begin("3001").await, 3, &["/migration was written by cluster", "not by this quorum"]);
     let session = cluster.session().await;
@@ -210,7 +204,7 @@ async fn whatever_cannot_be_copied_is_found_before_the_claim() {
         refused(&[], &[&path, reason]).await;
         session.multi(vec![ZkOp::set_data(path.as_str(), sound, None)]).await.unwrap();
     }
-    refused(&["--metadata-version", "3.6-IV1"], &["can't hold delegation tokens"]).await;
+    refused(&["zk2kraft.metadata.version=3.6-IV1"], &["can't hold delegation tokens"]).await;
     let properties = fs::read_to_string(cluster.file("kafka.properties")).unwrap();
     fs::write(cluster.file("kafka.properties"), format!("zookeeper.connect={}\n", cluster.place)).unwrap();
     refused(&[], &["set password.encoder.secret"]).await;
@@ -235,7 +229,11 @@ async fn a_controller_that_could_not_write_the_passwords_does_not_go_on() {
     ] {
         fs::write(cluster.file("kafka.properties"), lines).unwrap();
         let ended = cluster.migrate(&["--unserved-brokers"]).await;
-        assert_refused(&ended, 3, &[reason, "/config/brokers/", "set password.encoder.secret in --zookeeper-config"]);
+        assert_refused(
+            &ended,
+            3,
+            &[reason, "/config/brokers/", "set password.encoder.secret in the controllers' file"],
+        );
         assert_eq!(claim_znodes(session.as_ref()).await, before, "{reason}: ZooKeeper was written");
     }
     fs::write(cluster.file("kafka.properties"), properties).unwrap();
@@ -262,8 +260,8 @@ async fn a_wrong_secret_is_found_before_a_zookeeper_that_was_away_is_claimed() {
 #[tokio::test]
 async fn the_id_of_a_broker_that_is_away_is_not_the_controllers() {
     let cluster = Cluster::seeded(31).await;
-    let ended = cluster.migrate(&["--unserved-brokers", "--node-id", "2"]).await;
-    assert_refused(&ended, 3, &["broker 2 is a broker with", "choose another --node-id"]);
+    let ended = cluster.migrate(&["--unserved-brokers", "node.id=2"]).await;
+    assert_refused(&ended, 3, &["broker 2 is a broker with", "choose another node.id"]);
     let session = cluster.session().await;
     assert_eq!(session.exists("/migration").await.unwrap(), None, "nothing was claimed");
 }
@@ -271,15 +269,10 @@ async fn the_id_of_a_broker_that_is_away_is_not_the_controllers() {
 #[tokio::test]
 async fn wrong_usage_tries_nothing() {
     let cluster = Cluster::seeded(28).await;
-    let data_dir = cluster.data_dir();
-    for flags in [
-        &["migrate", "--json", "--data-dir", &data_dir][..],
-        &["migrate", "--json", "--zookeeper", &cluster.place],
-        &["migrate", "--json", "--zookeeper", "zk:port", "--data-dir", &data_dir],
-        &["migrate", "--json", "--zookeeper", &cluster.place, "--data-dir", &data_dir, "--metadata-version", "3.4"],
-        &["change", "--json", "topic", "delete", "t"],
-        &["verify", "--json"],
-    ] {
+    for line in ["zookeeper.connect=", "zk2kraft.metadata.version=3.4", "listeners=CONTROLLER://a:1"] {
+        assert_refused(&cluster.migrate(&["--unserved-brokers", line]).await, 2, &[line.split('=').next().unwrap()]);
+    }
+    for flags in [&["controller", "--json"][..], &["change", "--json", "topic", "delete", "t"], &["verify", "--json"]] {
         let ended = xtask(flags).await;
         assert_eq!((ended.code, &ended.object["exit_code"]), (Some(2), &2.into()), "{flags:?}: {ended:#?}");
     }
@@ -302,7 +295,7 @@ async fn brokers_at_another_protocol_version_hold_the_claim_back_and_both_are_to
     let session = cluster.session().await;
     let before = session.get_data("/controller_epoch").await.unwrap().stat.version;
     let connector = cluster.connector().await;
-    let flags = ["--unserved-brokers", "--inter-broker-protocol", "3.8", "--until", "dual-write"];
+    let flags = ["--unserved-brokers", "zk2kraft.brokers.inter.broker.protocol.version=3.8", "--until", "dual-write"];
     let ended = tokio::select! {
         ended = cluster.migrate(&flags) => ended,
         failure = brokers.keep(connector.as_ref()) => panic!("{failure}"),

@@ -59,8 +59,8 @@ async fn ends_well(cluster: &Cluster) {
 async fn migrates_anew(cluster: &Cluster, name: &str) {
     let (config, data_dir) = (cluster.path("kafka.properties"), cluster.path(name));
     let place = ["--zookeeper-config", &config, "--data-dir", &data_dir];
-    let migrate = ["migrate", "--json", "--unserved-brokers", "--until", "dual-write"];
-    let ended = xtask(&[&migrate[..], &place].concat()).await;
+    let ended =
+        cluster.migrate(&[&format!("log.dirs={data_dir}"), "--unserved-brokers", "--until", "dual-write"]).await;
     assert_eq!(ended.code, Some(0), "{ended:#?}");
     let verified = xtask(&[&["verify", "--json"][..], &place].concat()).await;
     assert_eq!((verified.code, &verified.object["divergent"]), (Some(0), &0.into()), "{verified:#?}");
@@ -196,8 +196,8 @@ async fn a_rollback_killed_at_any_moment_is_finished_by_the_next() {
         let name = format!("round-{round}");
         let (config, data_dir) = (cluster.path("kafka.properties"), cluster.path(&name));
         let place = ["--zookeeper-config", &config, "--data-dir", &data_dir];
-        let migrate = ["migrate", "--json", "--unserved-brokers", "--until", "dual-write"];
-        let ended = xtask(&[&migrate[..], &place].concat()).await;
+        let ended =
+            cluster.migrate(&[&format!("log.dirs={data_dir}"), "--unserved-brokers", "--until", "dual-write"]).await;
         assert_eq!(ended.code, Some(0), "{ended:#?}");
         // Each kill comes after another step has left its trace.
         let rollback = [&["rollback", "--json"][..], &place].concat();

@@ -8,25 +8,27 @@ use controller::control::{ChangesMade, Request, ask};
 use controller::{RollbackReport, StatusReport, VerifyReport};
 use metadata_core::id::NodeId;
 use store_zk::testkit::server::ZkServer;
+use testbench::local_quorum::{LocalQuorum, LocalQuorumSpec};
 use testbench::seed::PASSWORD_ENCODER_SECRET;
-use zk2kraft::fleet::{Fleet, FleetSpec, FleetView, leader_dir, logs_agree, members_in};
+use zk2kraft::fleet::{FleetView, leader_dir, logs_agree, members_in};
 
 use super::trio::{IDS, PATIENCE, judged, seeded, topic_named};
 
-fn started(folder: &Path, zookeeper: &str) -> Fleet {
+fn started(folder: &Path, zookeeper: &str) -> LocalQuorum {
     started_as(PathBuf::from(env!("CARGO_BIN_EXE_testbench")), folder, zookeeper)
 }
 
-fn started_as(program: PathBuf, folder: &Path, zookeeper: &str) -> Fleet {
+fn started_as(program: PathBuf, folder: &Path, zookeeper: &str) -> LocalQuorum {
     let config = folder.join("zookeeper.properties");
     let text = format!("zookeeper.connect={zookeeper}\npassword.encoder.secret={PASSWORD_ENCODER_SECRET}\n");
     std::fs::write(&config, text).unwrap();
-    let arguments = ["--unserved-brokers", "--zookeeper-config", config.to_str().unwrap()];
-    Fleet::start(FleetSpec {
+    LocalQuorum::start(LocalQuorumSpec {
         program,
         folder: folder.join("controllers"),
         ids: IDS.into(),
-        arguments: arguments.map(str::to_owned).into(),
+        settings: kafka_config::Properties::read(&config).unwrap(),
+        flags: vec!["--unserved-brokers".to_owned()],
+
         brokers: None,
     })
     .unwrap()
@@ -36,18 +38,18 @@ async fn asked<T: serde::de::DeserializeOwned>(data_dir: &Path, request: &Reques
     ask(data_dir, request, |_| {}).await.unwrap().unwrap()
 }
 
-async fn make(fleet: &Fleet, id: NodeId, topic: &str) {
+async fn make(fleet: &LocalQuorum, id: NodeId, topic: &str) {
     let made: ChangesMade = asked(&fleet.data_dir(id), &Request::Change { change: topic_named(topic) }).await;
     assert_eq!(made.changes, 1);
 }
 
-async fn dual_writer(fleet: &Fleet, but: Option<NodeId>) -> NodeId {
+async fn dual_writer(fleet: &LocalQuorum, but: Option<NodeId>) -> NodeId {
     let fits = |view: &FleetView| view.dual_writer().is_some_and(|(id, _)| Some(id) != but);
     fleet.wait("a leader dual-writes", PATIENCE, fits).await.unwrap().dual_writer().unwrap().0
 }
 
 /// Compares every znode, stops all controllers, and compares their logs byte by byte.
-async fn ends_well(mut fleet: Fleet, leader: NodeId, folder: &Path, server: &ZkServer) {
+async fn ends_well(mut fleet: LocalQuorum, leader: NodeId, folder: &Path, server: &ZkServer) {
     let verified: VerifyReport =
         asked(&fleet.data_dir(leader), &Request::Verify { differences_max: 10, show_secrets: false }).await;
     assert_eq!(verified.total.divergent, 0, "{verified:#?}");
@@ -191,7 +193,7 @@ async fn a_rollback_whose_leader_died_is_finished_by_the_next_one() {
     }
 }
 
-async fn until_ended(fleet: &Fleet, ids: &[NodeId]) {
+async fn until_ended(fleet: &LocalQuorum, ids: &[NodeId]) {
     let ended = async {
         while ids.iter().any(|id| fleet.members()[id].ended().is_none()) {
             tokio::time::sleep(Duration::from_millis(50)).await;

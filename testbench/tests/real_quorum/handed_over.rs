@@ -1,23 +1,26 @@
 //! The log is handed over to Apache Kafka's controllers, and taken back.
 
 use controller::failure::Exit;
-use controller::hand_over::{HandedOver, KafkaRelease};
+use controller::hand_over::{HandedOver, KafkaRelease, Successor};
 use controller::{Ending, HandOverOptions};
+use kafka_config::Properties;
+use kafka_config::controller_config::{ControllerConfig, keys};
 use metadata_core::id::NodeId;
-use zk2kraft::cli::{BrokersArgs, ZooKeeperArgs};
 
 use super::trio::{From, IDS, PATIENCE, Trio};
 
 /// Starts a controller that has the configuration of the Kafka controller that would replace it.
 async fn start(trio: &mut Trio, id: NodeId) {
     let mut options = trio.options(id);
-    let brokers = BrokersArgs {
-        broker_listener: Some("localhost:9093".into()),
-        broker_voters: Some("3000@localhost:9093,3001@localhost:9094,3002@localhost:9095".parse().unwrap()),
-        controller_listener_name: "CONTROLLER".into(),
-        ..BrokersArgs::default()
-    };
-    options.successor = brokers.successor(id, &trio.data_dir(id), &ZooKeeperArgs::default()).unwrap();
+    let voters = "3000@localhost:9093,3001@localhost:9094,3002@localhost:9095";
+    let file = Properties::new()
+        .with(keys::PROCESS_ROLES, "controller")
+        .with(keys::NODE_ID, id)
+        .with(keys::LOG_DIRS, trio.data_dir(id).display())
+        .with(keys::LISTENERS, "CONTROLLER://localhost:9093")
+        .with(keys::VOTERS, voters)
+        .with(keys::PEER_VOTERS, voters);
+    options.successor = Some(Successor::of(&ControllerConfig::of(file).unwrap()).unwrap());
     trio.start_with(id, options).await;
 }
 

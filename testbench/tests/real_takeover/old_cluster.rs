@@ -16,7 +16,7 @@ use super::harness::{Cluster, Running, place};
 /// The number of brokers; their ids are 1 to 3.
 pub(crate) const BROKERS: i32 = 3;
 
-/// The id that `migrate` gives its controller.
+/// The controller's id.
 pub(crate) const CONTROLLER: i32 = 3000;
 
 /// How long a test waits for a condition.
@@ -57,10 +57,9 @@ impl OldCluster {
 
     /// Starts the controller, and waits until its `status` meets the condition.
     pub(crate) async fn controller_that(&self, is_so: impl Fn(&Value) -> bool) -> Running<'_> {
-        let listener = format!("127.0.0.1:{}", free_port().unwrap());
-        let among_brokers = format!("{CONTROLLER}@{}", self.controller_at);
-        let flags = ["--broker-listener", &listener, "--one-restart", &among_brokers];
-        Running::start_until(&self.cluster, &flags, is_so).await
+        let listener = format!("listeners=CONTROLLER://127.0.0.1:{}", free_port().unwrap());
+        let relay = format!("zk2kraft.relay.plaintext={CONTROLLER}@{}", self.controller_at);
+        Running::start_until(&self.cluster, &[&listener, &relay], is_so).await
     }
 
     /// Waits until every broker names the new controller, and sends it all requests that brokers send to controllers.

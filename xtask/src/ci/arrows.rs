@@ -50,7 +50,6 @@ const ARROWS: [(&str, &[&str]); 16] = [
             "controller",
             "fencing",
             "kafka-config",
-            "local-process",
             "metadata-core",
             "migration",
             "store-kraft",

@@ -117,7 +117,7 @@
       ansible.builtin.command:
         cmd: >-
           zk2kraft hand-over --to {{ kafka_new_release }} --wait 300 --data-dir {{ kafka_controller_dir }}
-          {{ zk2kraft_shared_flags | regex_search('--broker-client-config[ =]+[^ ]+') or '' }}
+          --broker-client-config /etc/zk2kraft/{{ node_id }}.properties
         removes: "{{ kafka_controller_dir }}/before-hand-over"
       changed_when: false
 
@@ -158,8 +158,7 @@
       loop:
         - "{{ kafka_controller_dir }}/before-hand-over"
         - "{{ kafka_controller_dir }}/rolled-back"
-        - /etc/zk2kraft/{{ node_id }}.conf
-        - /etc/zk2kraft/kafka.properties
+        - /etc/zk2kraft/{{ node_id }}.properties
         - /var/cache/zk2kraft.deb
 
     # This fails if the machine also has a controller of another cluster, which still needs the package.

@@ -15,19 +15,17 @@ all:
     cluster_name: payments
     # The Debian package, on the machine that runs Ansible.
     zk2kraft_package: zk2kraft_0.1.0_amd64.deb
-    # The controllers' file, as in docs/crossing.md. If it has passwords, encrypt it with ansible-vault.
+    # More lines for the controllers' files, as in docs/crossing.md. If it has passwords, encrypt it with ansible-vault.
     zk2kraft_properties: |
       zookeeper.connect=zk1:2181/kafka
       # The settings that the controllers share with your brokers (docs/settings.md). `preflight` shows the lines.
       min.insync.replicas=2
-    # More flags for both `preflight` and `migrate`, and for `migrate` alone. `zk2kraft plan` shows which you need.
-    zk2kraft_shared_flags: ""
-    zk2kraft_migrate_flags: ""
     # More flags for `next`, for example --despite-partitions if topics with a single replica may pause.
     zk2kraft_next_flags: ""
     # How zk2kraft on the machine that runs Ansible finds the controllers.
     zk2kraft_controllers: "--data-dir {{ groups.controllers | join(',') }}:/var/lib/zk2kraft --reach 'ssh {host} sudo'"
 
+    kafka_inter_broker_listener: PLAINTEXT
     kafka_user: kafka
     kafka_service: kafka
     kafka_config: /etc/kafka/server.properties

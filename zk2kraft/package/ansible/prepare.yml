@@ -25,7 +25,6 @@
   any_errors_fatal: true
   vars:
     voters: "{% for host in groups.controllers %}{{ hostvars[host].node_id }}@{{ host }}:PORT{{ '' if loop.last else ',' }}{% endfor %}"
-    cluster_flags: --zookeeper-config /etc/zk2kraft/kafka.properties {{ zk2kraft_shared_flags }}
   tasks:
     - name: Copy the package
       ansible.builtin.copy: {src: "{{ zk2kraft_package }}", dest: /var/cache/zk2kraft.deb, mode: "0644"}
@@ -33,30 +32,28 @@
     - name: Install it
       ansible.builtin.apt: {deb: /var/cache/zk2kraft.deb}
 
-    - name: Write the controllers' file
+    - name: Write the controller's file
       ansible.builtin.copy:
-        content: "{{ zk2kraft_properties }}"
-        dest: /etc/zk2kraft/kafka.properties
+        content: |
+          process.roles=controller
+          node.id={{ node_id }}
+          log.dirs=/var/lib/zk2kraft/{{ node_id }}
+          listeners=CONTROLLER://{{ inventory_hostname }}:9093
+          controller.quorum.voters={{ voters | replace(':PORT', ':9093') }}
+          inter.broker.listener.name={{ kafka_inter_broker_listener }}
+          zk2kraft.relay.{{ kafka_inter_broker_listener | lower }}={{ voters | replace(':PORT', ':9092') }}
+          zk2kraft.quorum.voters={{ voters | replace(':PORT', ':9090') }}
+          zk2kraft.metrics.listener={{ inventory_hostname }}:9404
+          {{ zk2kraft_properties }}
+        dest: /etc/zk2kraft/{{ node_id }}.properties
         group: zk2kraft
         mode: "0640"
       no_log: true
 
-    - name: Write the flags
-      ansible.builtin.copy:
-        content: >
-          FLAGS="--node-id {{ node_id }} {{ cluster_flags }}
-          --quorum-voters {{ voters | replace(':PORT', ':9090') }}
-          --one-restart {{ voters | replace(':PORT', ':9092') }}
-          --broker-voters {{ voters | replace(':PORT', ':9093') }}
-          --broker-listener {{ inventory_hostname }}:9093
-          --listen-metrics {{ inventory_hostname }}:9404 {{ zk2kraft_migrate_flags }}"
-        dest: /etc/zk2kraft/{{ node_id }}.conf
-        mode: "0644"
-
     # This fails once the migration has begun, so that controllers on which the brokers depend are never restarted below.
     - name: Check the cluster from each controller's machine
       ansible.builtin.command: >-
-        zk2kraft preflight {{ cluster_flags }}
+        zk2kraft preflight --zookeeper-config /etc/zk2kraft/{{ node_id }}.properties
         --node-ids {{ groups.controllers | map('extract', hostvars, 'node_id') | join(',') }}
       register: preflight
       changed_when: false

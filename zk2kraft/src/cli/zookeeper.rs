@@ -1,17 +1,15 @@
 //! The flags by which every verb finds its ZooKeeper.
 
 use std::cell::RefCell;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::{fmt, fs};
 
-use broker_service::channel::{BrokerSettings, ControllerSettings};
-use broker_service::settings::{
-    BrokersListener, ListenerSettings, ServingSettings, kerberos_listeners, principal_rules,
-};
+use broker_service::channel::ChannelSecurity;
 use clap::Args;
 use controller::failure::Failure;
-use kafka_config::Properties;
+use kafka_config::controller_config::QuorumConfig;
+use kafka_config::{ConfigError, Properties};
 use store_zk::client::ZkConnector;
 use store_zk::client::config::{ConnectString, ZkSettings};
 
@@ -24,10 +22,7 @@ pub struct ZooKeeperArgs {
     #[arg(long, value_name = "HOST:PORT[,..][/chroot]")]
     pub zookeeper: Option<ConnectString>,
 
-    /// A Kafka configuration file with zookeeper.connect, timeouts, zookeeper.ssl.*, password.encoder.* and the like
-    ///
-    /// A controller that serves brokers also reads the settings of a Kafka controller from it: authorizer.class.name,
-    /// super.users, delegation.token.*, num.partitions and so on, and the security protocol and users of the controllers' listener.
+    /// A controller's file, or any other with Kafka's zookeeper.connect, timeouts, zookeeper.ssl.* and password.encoder.*
     #[arg(long, value_name = "FILE")]
     pub zookeeper_config: Option<PathBuf>,
 }
@@ -86,14 +81,6 @@ impl ZooKeeperArgs {
         })
     }
 
-    /// The configuration file's settings for serving brokers and their clients; Kafka's defaults without a file.
-    ///
-    /// # Errors
-    /// The file can't be read, or a value in it can't be used.
-    pub fn serving(&self) -> Result<ServingSettings, Failure> {
-        self.read_from(ServingSettings::of)
-    }
-
     /// The configuration file; empty without one.
     ///
     /// # Errors
@@ -107,65 +94,13 @@ impl ZooKeeperArgs {
         })
     }
 
-    /// The same, but with references to config providers left in place, for a file that Kafka will read.
+    /// What the controllers' file says about all of them; Kafka's defaults without a file.
     ///
     /// # Errors
-    /// It can't be read.
-    pub(crate) fn written(&self) -> Result<Properties, Failure> {
-        let file = self.zookeeper_config.as_deref().map(Properties::read).transpose();
-        Ok(file?.unwrap_or_default())
-    }
-
-    /// The configuration file's security settings for the controllers' listener with this name.
-    ///
-    /// # Errors
-    /// The file can't be read, or a value in it can't be used.
-    pub(crate) fn listener(&self, name: &str) -> Result<ListenerSettings, Failure> {
-        self.read_from(|properties| ListenerSettings::read(properties, name))
-    }
-
-    /// The security protocol of the brokers' listener with this name, and whether it asks for certificates, as far as
-    /// the configuration file has them.
-    ///
-    /// # Errors
-    /// As [`Self::listener`].
-    pub(crate) fn brokers_listener(&self, name: &str) -> Result<BrokersListener, Failure> {
-        self.read_from(|properties| BrokersListener::read(properties, name))
-    }
-
-    /// Kafka's rules for the names in certificates at the listener with this name, if the file has any.
-    ///
-    /// # Errors
-    /// As [`Self::listener`].
-    pub(crate) fn principal_rules(&self, listener: &str) -> Result<Option<String>, Failure> {
-        self.read_from(|properties| Ok::<_, String>(principal_rules(properties, listener)))
-    }
-
-    /// The configuration file's settings that must match those of the brokers, except for listeners, which flags name.
-    ///
-    /// # Errors
-    /// As [`Self::settings`] and [`Self::serving`].
-    pub(crate) fn controller_settings(&self) -> Result<ControllerSettings, Failure> {
-        // Read without `settings`, because the file of a controller that never had a ZooKeeper names none.
-        let file = self.read_from(|properties| Ok::<_, String>(BrokerSettings::of(properties.iter())))?;
-        // A file with which no controller would start must not pass `preflight`.
-        self.serving()?;
-        let kerberos = self.read_from(|properties| Ok::<_, String>(kerberos_listeners(properties)))?;
-        let own_listener = super::CONTROLLER.to_owned();
-        Ok(ControllerSettings { own_listener, file, kerberos, ..ControllerSettings::default() })
-    }
-
-    /// Reads some of the settings in the configuration file.
-    fn read_from<T: Default, E: fmt::Display>(
-        &self,
-        read: impl FnOnce(&Properties) -> Result<T, E>,
-    ) -> Result<T, Failure> {
-        let Some(file) = &self.zookeeper_config else { return Ok(T::default()) };
-        read(&self.properties()?).map_err(|reason| {
-            Failure::failed(format!("{} can't be used", file.display()))
-                .why(reason.to_string())
-                .next("correct that key in the file")
-        })
+    /// It can't be read, or a value in it can't be used.
+    pub(crate) fn quorum(&self) -> Result<QuorumConfig, Failure> {
+        let Some(file) = &self.zookeeper_config else { return Ok(QuorumConfig::default()) };
+        Properties::read(file).and_then(QuorumConfig::of).map_err(|error| unusable_file(file, &error))
     }
 
     /// The ZooKeeper that the flags name, if they name one. Notes on the configuration go to stderr.
@@ -190,6 +125,21 @@ impl ZooKeeperArgs {
                 .next("add --zookeeper HOST:PORT[,..][/chroot] or --zookeeper-config FILE")
         })
     }
+}
+
+/// The failure for a controller's file that can't be used.
+pub fn unusable_file(file: &Path, error: &ConfigError) -> Failure {
+    Failure::usage(format!("{} can't be used", file.display()))
+        .because(error)
+        .next("correct the file; docs/cli/controller.md describes its keys")
+}
+
+/// How to connect to brokers, by the file of `--broker-client-config`, if there is one.
+pub(crate) fn channel_security(file: Option<&Path>) -> Result<ChannelSecurity, Failure> {
+    let security = file.map(broker_service::settings::channel_security).transpose().map_err(|error| {
+        Failure::failed("the file of --broker-client-config can't be used").because(&error).next("correct the file")
+    })?;
+    Ok(security.unwrap_or_default())
 }
 
 fn read(file: &Path) -> Result<String, Failure> {

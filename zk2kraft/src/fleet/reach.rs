@@ -185,7 +185,7 @@ impl Place {
             Asked::Answer(answer) => Ok(answer),
             Asked::NotRunning(data_dir) => {
                 Err(Failure::failed(format!("no controller runs in {}", data_dir.display()))
-                    .next("start it with `zk2kraft migrate`, then run this again"))
+                    .next("start it with `zk2kraft controller FILE`, then run this again"))
             }
         }
     }

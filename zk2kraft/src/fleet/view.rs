@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 use controller::StatusReport;
 use metadata_core::id::NodeId;
 
-use super::member::Ended;
-
 /// The state of a controller.
 #[derive(Debug, Clone)]
 pub enum MemberView {
@@ -14,9 +12,7 @@ pub enum MemberView {
     Answers(Box<StatusReport>),
     /// It runs, but does not answer; with the reason.
     Silent(String),
-    /// It ended by itself.
-    Ended(Ended),
-    /// It was not started, or was killed.
+    /// It does not run.
     Absent,
 }
 
@@ -29,7 +25,6 @@ impl MemberView {
                 format!("{}{}", status.state(), reason.unwrap_or_default())
             }
             Self::Silent(why) => why.clone(),
-            Self::Ended(ended) => format!("ended, {}", ended.how),
             Self::Absent => "does not run".to_owned(),
         }
     }
@@ -97,20 +92,5 @@ impl FleetView {
             other => format!("controller {id}: {}", other.word()),
         };
         self.members.iter().filter(|(id, _)| told != Some(**id)).map(line).collect()
-    }
-
-    /// The lines to print whenever they change: everything except the lengths of the logs.
-    pub fn headline(&self) -> Vec<String> {
-        let leader = self.leader().map(|(id, status)| (id, status.quorum.as_ref().map_or(0, |quorum| quorum.epoch)));
-        let mut words = vec![match leader {
-            Some((id, epoch)) => format!("controller {id} leads in epoch {epoch}"),
-            None => "there is no leader".to_owned(),
-        }];
-        words.extend(self.members.iter().filter_map(|(id, view)| match view {
-            MemberView::Answers(_) if leader.is_some_and(|(leader, _)| leader == *id) => Some(view.word()),
-            MemberView::Answers(_) => None,
-            other => Some(format!("controller {id}: {}", other.word())),
-        }));
-        words
     }
 }

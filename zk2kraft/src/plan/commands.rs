@@ -1,12 +1,13 @@
 //! The commands of a runbook, and the ports that they open.
 
-use kafka_config::SecurityProtocol;
+use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
+use kafka_config::{Properties, SecurityProtocol};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use super::{Choices, Known};
-use crate::cli::CONTROLLER;
+use crate::preflight::CONTROLLER;
 
 /// The controllers' ports: for each other, for brokers in ZooKeeper mode, and for brokers in KRaft mode. Those for the
 /// listeners of clients follow the last one.
@@ -14,9 +15,6 @@ const QUORUM: u16 = 9090;
 const ONE_RESTART: u16 = 9092;
 const KRAFT: u16 = 9093;
 const METRICS: u16 = 9404;
-
-/// The controllers' file, if the operator has named none.
-const FILE: &str = "/etc/zk2kraft/kafka.properties";
 
 /// Where the release is that brokers are restarted with.
 pub(super) const RELEASE: &str = "/opt/kafka_2.13-4.4.0";
@@ -70,75 +68,87 @@ impl Known {
         SecurityProtocol::in_map(self.choices.protocol_map.as_deref(), listener).ok().flatten()
     }
 
-    /// The controllers' own listener has TLS whenever they have a certificate.
+    /// What the operator has chosen for the controllers' own listener, or else TLS if the brokers have it.
     fn own_protocol(&self) -> SecurityProtocol {
-        SecurityProtocol { tls: self.has_tls(), sasl: self.written(CONTROLLER).is_some_and(|it| it.sasl) }
+        self.written(CONTROLLER).unwrap_or(SecurityProtocol { tls: self.has_tls(), sasl: false })
     }
 
-    /// What the controllers' file lacks, if [`Self::migrate`] would be refused with it.
-    pub(super) fn lacking_in_file(&self) -> Option<String> {
-        let between = self.inter_broker_listener.iter().filter(|_| !self.choices.migration_mode);
-        let theirs = between.chain(self.client_listeners().map(|(name, _)| name));
-        let theirs = theirs.filter_map(|name| Some((name.as_str(), *self.listeners.get(name)?)));
-        let needed: Vec<_> = [(CONTROLLER, self.own_protocol())].into_iter().chain(theirs).collect();
-        let is_wrong = |(name, protocol): &(&str, SecurityProtocol)| match self.written(name) {
-            Some(written) => written != *protocol,
-            None => *name != CONTROLLER && *protocol != SecurityProtocol::PLAINTEXT,
-        };
-        let map: Vec<_> = needed.iter().map(|(name, protocol)| format!("{name}:{protocol}")).collect();
-        let file =
-            if self.choices.has_file { "the file of `--zookeeper-config`".to_owned() } else { format!("`{FILE}`") };
-        needed.iter().any(is_wrong).then(|| format!("{file} has `{PROTOCOL_MAP}={}`", map.join(",")))
-    }
-
-    /// The command of each controller.
-    pub(super) fn migrate(&self) -> Vec<ShellCommand> {
-        let controllers = &self.choices.controllers;
+    /// The settings that place controller `id` in this cluster.
+    pub(super) fn placement(&self, id: i32, host: &str) -> Properties {
+        let Choices { controllers, zookeeper, metadata_version, .. } = &self.choices;
         let at =
             |port| controllers.iter().map(|(id, host)| format!("{id}@{host}:{port}")).collect::<Vec<_>>().join(",");
-        let mut shared =
-            shell_command!("{} --quorum-voters {} --broker-voters {}", self.cluster_flags(), at(QUORUM), at(KRAFT));
-        if !self.choices.has_file && self.lacking_in_file().is_some() {
-            shared += shell_command!(" --zookeeper-config {}", FILE);
+        let between = self.inter_broker_listener.as_deref().unwrap_or(SecurityProtocol::PLAINTEXT.name());
+        let mut file = Properties::new()
+            .with(keys::PROCESS_ROLES, "controller")
+            .with(keys::NODE_ID, id)
+            .with(keys::LOG_DIRS, format!("/var/lib/zk2kraft/{id}"))
+            .with(keys::LISTENERS, format!("{CONTROLLER}://{host}:{KRAFT}"))
+            .with(keys::VOTERS, at(KRAFT))
+            .with(keys::INTER_BROKER_LISTENER, between)
+            .with(keys::PEER_VOTERS, at(QUORUM))
+            .with(keys::METRICS_LISTENER, format!("{host}:{METRICS}"));
+        let mut protocols = vec![format!("{CONTROLLER}:{}", self.own_protocol())];
+        let own_relay = Some((between, ONE_RESTART)).filter(|_| !self.choices.migration_mode);
+        for (name, port) in
+            own_relay.into_iter().chain(self.client_listeners().map(|(name, port)| (name.as_str(), port)))
+        {
+            file.set(&keys::relay(name), at(port));
+            protocols.extend(self.listeners.get(name).map(|protocol| format!("{name}:{protocol}")));
         }
+        file.set(PROTOCOL_MAP, protocols.join(","));
+        zookeeper.iter().for_each(|connect| file.set("zookeeper.connect", connect));
+        metadata_version.iter().for_each(|version| file.set(keys::METADATA_VERSION, version));
         if self.choices.has_hidden_settings {
-            shared += shell_command!(" --broker-config /etc/kafka/copy-of-a-brokers-server.properties");
-        }
-        if !self.choices.migration_mode {
-            shared += shell_command!(" --one-restart {}", at(ONE_RESTART));
-        }
-        for (name, port) in self.client_listeners() {
-            shared += shell_command!(" --client-listener {}={}", name, at(port));
+            file.set(keys::BROKER_FILE, "/etc/zk2kraft/copy-of-a-brokers-server.properties");
         }
         if self.has_tls() {
-            shared += shell_command!(
-                " --broker-listener-cert /etc/kafka/controller.pem --broker-listener-key /etc/kafka/controller.key \
-                 --broker-listener-ca /etc/kafka/ca.pem"
-            );
+            for (store, location) in [("keystore", "controller.pem"), ("truststore", "ca.pem")] {
+                file.set(&format!("ssl.{store}.type"), "PEM");
+                file.set(&format!("ssl.{store}.location"), format!("/etc/kafka/{location}"));
+            }
         }
         // The log that controllers send each other has the credentials of the cluster's users. It has its own authority,
         // so that no certificate of a broker or a client counts there.
         if self.is_secured() {
-            shared += shell_command!(
-                " --quorum-certificate /etc/zk2kraft/quorum.pem --quorum-key /etc/zk2kraft/quorum.key \
-                 --quorum-authorities /etc/zk2kraft/quorum-ca.pem"
-            );
+            file.set(keys::PEER_KEYSTORE, "/etc/zk2kraft/quorum.pem");
+            file.set(keys::PEER_TRUSTSTORE, "/etc/zk2kraft/quorum-ca.pem");
         }
-        // This verb first prints the settings that brokers need for the migration mode.
-        let verb = if self.choices.migration_mode { "controller" } else { "migrate" };
-        let command = |(id, host): &(i32, String)| {
-            shell_command!(
-                "zk2kraft {0} --data-dir /var/lib/zk2kraft/{1} --node-id {1} --broker-listener {2}:{3} \
-                 --listen-metrics {2}:{4}{5}",
-                verb,
-                id,
-                host,
-                KRAFT,
-                METRICS,
-                shared
-            )
+        file
+    }
+
+    /// The line that the operator's file needs, if its map of protocols would replace the one of [`Self::placement`] with a wrong one.
+    pub(super) fn lacking_in_file(&self) -> Option<String> {
+        let (written, needed) = (self.choices.protocol_map.as_deref()?, self.placement(0, ""));
+        let needed = needed.get(PROTOCOL_MAP)?;
+        let in_map =
+            |map, name| SecurityProtocol::in_map(Some(map), name).ok().flatten().unwrap_or(SecurityProtocol::PLAINTEXT);
+        let mut names = needed.split(',').filter_map(|entry| Some(entry.split_once(':')?.0));
+        names
+            .any(|name| in_map(written, name) != in_map(needed, name))
+            .then(|| format!("the file of `--zookeeper-config` has `{PROTOCOL_MAP}={needed}`"))
+    }
+
+    /// For each controller, the commands that write its file and start it. The operator's own lines come last, so that they count.
+    pub(super) fn start_controllers(&self) -> Vec<ShellCommand> {
+        let commands = |(id, host): &(i32, String)| {
+            let path = format!("/etc/zk2kraft/{id}.properties");
+            let lines: ShellCommand =
+                self.placement(*id, host).text().lines().map(|line| shell_command!(" {}", line)).collect();
+            let client = self
+                .choices
+                .client_file
+                .iter()
+                .map(|file| shell_command!("sed 's/^[a-z]/zk2kraft.client.&/' {} >> {}", file, path));
+            let shared = self.choices.file.iter().map(|file| shell_command!("(echo; cat {}) >> {}", file, path));
+            [shell_command!("(umask 077; printf '%s\\n'{} > {})", lines, path)]
+                .into_iter()
+                .chain(client)
+                .chain(shared)
+                .chain([shell_command!("zk2kraft controller {}", path)])
+                .collect::<Vec<_>>()
         };
-        controllers.iter().map(command).collect()
+        self.choices.controllers.iter().flat_map(commands).collect()
     }
 
     pub(super) fn roll(&self) -> ShellCommand {

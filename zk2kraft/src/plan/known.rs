@@ -1,6 +1,7 @@
 //! The facts from which a runbook is made.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use controller::BrokerModes;
 use controller::finding::{Finding, Severity, grouped};
@@ -8,6 +9,7 @@ use controller::fit::registered;
 use controller::roll::{RollQuestion, Schedule, schedule};
 use kafka_config::SecurityProtocol;
 use metadata_core::foreign_text::ShellCommand;
+use metadata_core::metadata_version::MetadataVersion;
 
 use crate::preflight::Cluster;
 
@@ -36,8 +38,14 @@ pub struct Choices {
     pub controllers_flags: ShellCommand,
     /// The flags with which they find ZooKeeper.
     pub zookeeper_flags: ShellCommand,
-    /// Whether these name a file for the controllers.
-    pub has_file: bool,
+    /// The value of `--zookeeper`, or a placeholder if nothing names ZooKeeper.
+    pub zookeeper: Option<String>,
+    /// The file with what the controllers share, if one was named.
+    pub file: Option<PathBuf>,
+    /// The file with a client's settings for the brokers, if one was named.
+    pub client_file: Option<PathBuf>,
+    /// The metadata version, unless it is the default.
+    pub metadata_version: Option<MetadataVersion>,
     /// `listener.security.protocol.map` in that file.
     pub protocol_map: Option<String>,
     /// Whether that file has settings that running brokers hide, so that the controllers need a broker's file.

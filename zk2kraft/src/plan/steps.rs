@@ -61,7 +61,7 @@ impl Known {
         ];
         if self.is_secured() {
             accounts.push(
-                "a login of the controllers at the brokers (`--broker-client-config`), among their `super.users`; with Kerberos a keytab for each",
+                "a login of the controllers at the brokers (`zk2kraft.client.*`), among their `super.users`; with Kerberos a keytab for each",
             );
             accounts.push("a certificate for each controller, which brokers and clients trust");
             accounts.push("another one for the quorum, with its host name, from an authority that signs nothing else");
@@ -90,7 +90,11 @@ impl Known {
         vec![
             step(checked, check, vec![self.preflight()]),
             step(State::Unknown, "Rehearse the migration and the way back, in memory", vec![self.checking("rehearse")]),
-            Step { requires, back: "stop the controllers".to_owned(), ..step(started, start, self.migrate()) },
+            Step {
+                requires,
+                back: "stop the controllers".to_owned(),
+                ..step(started, start, self.start_controllers())
+            },
         ]
     }
 

@@ -1,17 +1,19 @@
 //! Whether controllers with this configuration can take over this cluster. It finds weeks in advance what would stop
-//! `migrate` and `go`, because all of them judge brokers with [`broker_service::channel::objections`] and
+//! the start and `go`, because all of them judge brokers with [`broker_service::channel::objections`] and
 //! [`kafka_config::cluster_settings::compare`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 
 use broker_service::channel::{
     BrokerSettings, ChannelSecurity, ControllerSettings, Objection, describe_broker, objections,
 };
+use broker_service::settings::ServingSettings;
 use controller::failure::{Failure, unread};
 use controller::finding::{Code, Finding, Severity, Thing};
 use controller::fit::{listeners, lists, objection_finding, registered};
-use controller::setting_findings;
+use controller::{read_shared_settings, setting_findings};
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, SecurityProtocol};
@@ -21,7 +23,9 @@ use store_zk::ZkBrokerIds;
 use store_zk::access_lists::AccessLists;
 use tokio::task::JoinSet;
 
-use crate::cli::{CONTROLLER, ZooKeeper, ZooKeeperArgs};
+use crate::cli::{ZooKeeper, ZooKeeperArgs, unusable_file};
+
+pub(crate) const CONTROLLER: &str = "CONTROLLER";
 
 /// What is known about the planned controllers.
 #[derive(Debug, Clone, Default)]
@@ -44,25 +48,32 @@ impl Plan {
     /// # Errors
     /// The file can't be read, or a value in it can't be used.
     pub fn read(file: &ZooKeeperArgs) -> Result<Self, Failure> {
-        let controllers = file.controller_settings()?;
-        let protocol_map = file.properties()?.get(PROTOCOL_MAP).map(str::to_owned);
-        Ok(Self { controllers, protocol_map, ..Self::default() })
+        let quorum = file.quorum()?;
+        let unusable = |error| unusable_file(file.zookeeper_config.as_deref().unwrap_or(Path::new("")), &error);
+        // A file with which no controller would start must not pass.
+        ServingSettings::of(&quorum.properties).map_err(unusable)?;
+        Ok(Self {
+            controllers: read_shared_settings(&quorum).map_err(unusable)?,
+            protocol_map: quorum.properties.get(PROTOCOL_MAP).map(str::to_owned),
+            inter_broker_listener: quorum.named_inter_broker_listener,
+            ..Self::default()
+        })
     }
 
-    /// The security protocol of a controller in place of the brokers' listener with this name, as `migrate` reads it.
+    /// The security protocol of a controller in place of the brokers' listener with this name, as a controller reads it.
     fn protocol_at(&self, listener: &str) -> SecurityProtocol {
         let said = SecurityProtocol::in_map(self.protocol_map.as_deref(), listener).ok().flatten();
         said.unwrap_or(SecurityProtocol::PLAINTEXT)
     }
 
-    /// `migrate` refuses to start if its own listener is less secure than the one between brokers by an oversight.
+    /// A controller refuses to start if its own listener is less secure than the one between brokers by an oversight.
     fn left_open(&self, between_brokers: &str) -> Option<Finding> {
         let has_login = self.protocol_at(between_brokers).sasl || self.controllers.file.has_mtls_at(between_brokers);
         let is_chosen = matches!(SecurityProtocol::in_map(self.protocol_map.as_deref(), CONTROLLER), Ok(Some(_)));
         let cause =
             format!("brokers authenticate at {between_brokers}, but the controllers' file sets no security for it");
         let remedy = "add CONTROLLER to listener.security.protocol.map: with SASL as in docs/crossing.md, with SSL and \
-                      --broker-listener-ca, or with PLAINTEXT if only brokers and controllers can reach that port";
+                      ssl.client.auth, or with PLAINTEXT if only brokers and controllers can reach that port";
         let listener = Thing::Other("listener CONTROLLER".to_owned());
         (has_login && !is_chosen).then(|| Finding::new(Code::ControllerListenerOpen, listener, cause, remedy))
     }

@@ -84,7 +84,7 @@ fn followed(id: NodeId, followable: Followable, version: MetadataVersion) -> Fin
             Code::MetadataVersion,
             id,
             cause,
-            format!("start the controllers with --metadata-version {fits}"),
+            format!("set zk2kraft.metadata.version={fits} in the controllers' file"),
         ),
         Followable::Yes => Finding::new(Code::MetadataVersion, id, cause, "run this again"),
     }

@@ -9,6 +9,7 @@ mod judge;
 mod look;
 mod rest;
 
+pub(crate) use self::fit::CONTROLLER;
 pub use self::fit::{Described, Plan, in_the_way};
 pub use self::judge::judge;
 pub use self::look::{Cluster, look};

@@ -3,7 +3,7 @@
 //!
 //! [`rehearse`] takes a [`Backup`](store_zk::backup::Backup) and does with it what an operator would do with the cluster: copies it, changes
 //! metadata of each kind, lets another controller take over, rolls back, migrates again, finalizes. After each act both sides are compared.
-//! The controllers are those of `migrate`; ZooKeeper and the brokers are simulated.
+//! The controllers are the real ones; ZooKeeper and the brokers are simulated.
 
 mod brokers;
 mod changes;

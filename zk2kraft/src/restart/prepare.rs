@@ -66,7 +66,7 @@ pub(crate) async fn prepare(
     }
     let failed = |why: String| Failure::failed(format!("no configuration can be made for broker {id}")).why(why);
     let controller = before.controller.clone().map_err(|why| {
-        failed(why).next("the controller writes this file when it serves brokers: start it with --broker-voters")
+        failed(why).next("the controller writes this file when it serves brokers: set listeners in its file")
     })?;
     let controller = Properties::parse(&controller).map_err(|error| failed(error.to_string()))?;
     match shares_hidden_settings(id, old, &controller) {

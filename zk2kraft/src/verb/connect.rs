@@ -53,7 +53,8 @@ pub(crate) async fn run(args: Args) -> VerbResult {
     let stream = match (running.pop(), running.is_empty()) {
         (Some(stream), true) => stream,
         (None, _) => {
-            return Err(Failure::failed(format!("no controller runs in {there}")).next("start it with `migrate`"));
+            return Err(Failure::failed(format!("no controller runs in {there}"))
+                .next("start it with `zk2kraft controller FILE`"));
         }
         (Some(_), false) => {
             return Err(Failure::usage(format!("several controllers run in {there}")).next("name the directory of one"));

@@ -1,76 +1,424 @@
-//! `zk2kraft controller`: a controller that serves Kafka's brokers, to try it with your own cluster.
-//!
-//! It is `migrate`, but it always serves brokers, and first prints the settings that they need.
+//! `zk2kraft controller`: runs a controller in the foreground.
 
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
-use broker_service::wire::PLAIN;
-use controller::Interceptor;
-use controller::failure::Failure;
-use kafka_config::jaas::PLAIN_MODULE;
-use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
+use broker_service::Principal;
+use clap::ValueEnum;
+use controller::control::{ControlServer, Request, ask};
+use controller::failure::{Failure, blocking};
+use controller::hand_over::{HandedOver, KAFKA_PROPERTIES};
+use controller::monitoring::MonitoringServer;
+use controller::words::counted;
+use controller::{
+    Controller, ControllerOptions, DataDir, Interceptor, LogOnDisk, Seal, StatusReport, blockers, look_if_reachable,
+    peak_resident_bytes, set_aside,
+};
+use kafka_config::controller_config::{ControllerConfig, PeerProtocol, keys};
+use metadata_core::metadata_version::MetadataVersion;
+use metadata_core::record::ZkMigrationState;
+use serde_json::Value;
+use tokio::time::timeout;
 
-use super::migrate;
-use crate::cli::{Shell, VerbResult};
+use crate::cli::{Interrupt, Outcome, Shell, VerbResult, raise_open_files_limit, unusable_file};
+use crate::follow::{Followed, Until, follow, manifest};
 
-pub(crate) async fn run(args: migrate::Args, interceptor: Option<Arc<dyn Interceptor>>, shell: &Shell) -> VerbResult {
-    let brokers = args.brokers();
-    if !brokers.serves() {
-        return Err(Failure::usage("`controller` needs an address at which to serve brokers")
-            .next("add --broker-listener HOST:PORT, where brokers reach it"));
-    }
-    // Check the flags before printing settings from them; with --controllers N each controller checks its own.
-    if brokers.broker_listener.is_some() {
-        args.serve()?;
-    }
-    let security = brokers.security(args.zookeeper())?;
-    let kerberos = args.zookeeper().listener(&brokers.controller_listener_name)?.kerberos.is_some();
-    for line in settings(&brokers.voters(args.node_id()), &brokers.controller_listener_name, security, kerberos) {
-        shell.note(line);
-    }
-    migrate::run(args, interceptor, shell).await
+/// How long a controller that can run without ZooKeeper waits for it at startup. Kept short, because the other
+/// controllers may need this one.
+const FIRST_LOOK_MAX: Duration = Duration::from_secs(5);
+
+/// The states of a log in which a controller starts without ZooKeeper.
+const WITHOUT_ZOOKEEPER: [ZkMigrationState; 2] = [ZkMigrationState::Migration, ZkMigrationState::PostMigration];
+
+/// The field in a controller's last object that shows that it has handed over.
+const HANDED_OVER: &str = "handed_over";
+
+/// The field in a controller's last object that shows that the migration was rolled back.
+const ROLLED_BACK: &str = "rolled_back";
+
+const ASKED_FOR_ROLLBACK: &str =
+    "`rollback` was requested, or the brokers did not work with the controllers after `go`";
+
+/// How an interrupted migration continues.
+const GO_ON: &str = "to continue, run the same command again";
+
+/// What to do after a rollback.
+fn after_rollback(config: &ControllerConfig) -> String {
+    let next = match config.quorum.relays.is_empty() {
+        false => "run the same command again",
+        true => "set log.dirs to a new directory",
+    };
+    format!("the brokers have their own controller again; to try again, {next}")
 }
 
-/// The settings that brokers need to work with this controller.
-fn settings(voters: &str, listener: &str, security: &str, kerberos: bool) -> Vec<String> {
-    let lines = |head: &str, settings: &[String]| {
-        let settings = settings.iter().map(|setting| format!("  {setting}"));
-        std::iter::once(head.to_owned()).chain(settings).collect::<Vec<_>>()
+#[derive(clap::Args)]
+pub struct Args {
+    /// The controller's file, with Kafka's keys such as node.id and log.dirs, and ours: see docs/cli/controller.md
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+
+    /// Take over even if no controller will serve the brokers that are alive or have replicas
+    ///
+    /// Their partitions get no new leaders then. Meant for rehearsals on a copy of the ZooKeeper, never for a cluster
+    /// in use.
+    #[arg(long)]
+    unserved_brokers: bool,
+
+    /// Take over ZooKeeper even if it had another controller since this log was last written to it (state ZK_GOVERNED)
+    ///
+    /// The log first takes over the leaders, ISRs and new topics of that controller, and no broker is served until
+    /// then. Topics that it deleted come back; if the brokers have migration settings, its changes of settings are lost. Give it to all
+    /// controllers, and remove it afterwards: each process uses it once, if it leads within an hour of its start.
+    #[arg(long)]
+    overrule_zk_governed: bool,
+
+    /// With --overrule-zk-governed: go on even if a partition may have had two leaders, of which one then loses messages
+    #[arg(long, requires = "overrule_zk_governed")]
+    despite_loss: bool,
+
+    /// Exit with code 0 once this state is reached: dual-write, when ZooKeeper has everything
+    #[arg(long, value_name = "STATE")]
+    until: Option<UntilState>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum UntilState {
+    /// State DUAL_WRITE, and ZooKeeper lacks nothing
+    DualWrite,
+}
+
+/// A note for an operator who named another metadata version than the log has.
+fn version_note(given: Option<MetadataVersion>, in_log: Option<&str>) -> Option<String> {
+    let (given, in_log) = (given?.to_string(), in_log?);
+    let differs = given != in_log;
+    differs.then(|| {
+        format!(
+            "note: the log keeps its metadata version {in_log}; {}={given} applies only to new logs",
+            keys::METADATA_VERSION
+        )
+    })
+}
+
+pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, shell: &Shell) -> VerbResult {
+    let interrupt = Interrupt::listen()?;
+    let unusable = |error| unusable_file(&args.file, &error);
+    let config = &ControllerConfig::read(&args.file).map_err(unusable)?;
+    let options = ControllerOptions {
+        unserved_brokers: args.unserved_brokers,
+        overrule_zk_governed: args.overrule_zk_governed,
+        accepts_loss: args.despite_loss,
+        interceptor,
+        ..ControllerOptions::from_config(config).map_err(unusable)?
     };
-    let mut found = vec![
-        format!("controller.quorum.voters={voters}"),
-        format!("controller.listener.names={listener}"),
-        format!("listener.security.protocol.map=..., {listener}:{security}"),
-    ];
-    if kerberos {
-        found.push("sasl.mechanism.controller.protocol=GSSAPI".to_owned());
-        found.push(format!("listener.name.{}.gssapi.sasl.jaas.config=the broker's keytab", listener.to_lowercase()));
-    } else if security.starts_with("SASL_") {
-        found.push(format!("sasl.mechanism.controller.protocol={PLAIN}"));
-        found.push(format!(
-            "listener.name.{}.plain.sasl.jaas.config={PLAIN_MODULE} required username=\"..\" password=\"..\";",
-            listener.to_lowercase()
-        ));
+    if args.unserved_brokers && config.listener.is_some() {
+        return Err(Failure::usage("--unserved-brokers is for a controller that serves no brokers")
+            .next(format!("leave it out, or remove {} from the file", keys::LISTENERS)));
     }
-    let migrating = [
-        "zookeeper.metadata.migration.enable=true".to_owned(),
-        "inter.broker.protocol.version=3.9".to_owned(),
-        "broker.id.generation.enable=false".to_owned(),
-    ];
-    let kraft = [
-        "process.roles=broker".to_owned(),
-        "node.id=the broker.id".to_owned(),
-        format!("authorizer.class.name={STANDARD_AUTHORIZER}   if the broker has an authorizer"),
-    ];
-    [
-        lines("every broker needs, in both modes:", &found),
-        lines("and in ZooKeeper mode, to take part in the migration:", &migrating),
-        lines(
-            "and in KRaft mode, once the state is DUAL_WRITE, in place of broker.id, every zookeeper.* and the three above:",
-            &kraft,
-        ),
-    ]
-    .concat()
+    let serving_notes = options.serving.notes.iter().filter(|_| config.listener.is_some());
+    options.settings.notes.iter().chain(serving_notes).for_each(|note| shell.note(format_args!("note: {note}")));
+    if options.settings.migration_enable == Some(false) && !has_migrated(&config.data_dir).await {
+        return Err(Failure::blocked("the configuration forbids the migration")
+            .why("zookeeper.metadata.migration.enable is false, and nothing was copied into this directory's log")
+            .next("set it to true on every controller and broker, or leave it out of this file"));
+    }
+    check_doors(config, &options).await?;
+    let looked = interrupt.unless_requested(ground(config, &options, shell)).await;
+    let Ground { cluster_id, place, topics } = match looked {
+        Ok(ground) => ground,
+        // A finalized migration needs no ZooKeeper.
+        Err(failure) => going_on(&config.data_dir, &[ZkMigrationState::PostMigration], failure, shell).await?,
+    };
+    // The lock prevents this, too, unless its file was taken for a stale one and removed.
+    if let Ok(Some(running)) = ask::<StatusReport>(&config.data_dir, &Request::Status, |_| {}).await {
+        let holder = running.process.map_or_else(|| "another process".to_owned(), |id| format!("process {id}"));
+        return Err(Failure::blocked(format!(
+            "the data directory {} is in use by {holder}",
+            config.data_dir.display()
+        ))
+        .why("a controller answers at its control socket")
+        .next("use that one, or stop it first"));
+    }
+    if !config.quorum.relays.is_empty() {
+        let path = config.data_dir.clone();
+        if let Some(apart) = blocking("the data directory was not looked at", move || set_aside(&path)).await? {
+            shell.note(format_args!("starting again; the log of the last try is in {}", apart.display()));
+        }
+    }
+    Seal::check(&config.data_dir, options.peers.is_some())?;
+    HandedOver::check(&config.data_dir)?;
+    let data_dir =
+        DataDir::prepared(config.data_dir.clone(), config.node_id, cluster_id.clone(), options.metadata_version)
+            .await?;
+    shell.note(format_args!(
+        "cluster {cluster_id} at {place}, {}; {} {}",
+        counted(topics, "topic"),
+        if data_dir.is_new { "formatted" } else { "continuing in" },
+        data_dir.path.display()
+    ));
+    if let Some(successor) = &options.successor {
+        successor.write(&data_dir.path)?;
+    }
+    raise_open_files_limit();
+    let controller = Arc::new(Controller::start(options, data_dir).await?);
+    if let Some(note) =
+        version_note(config.quorum.metadata_version, controller.status().await.metadata_version.as_deref())
+    {
+        shell.note(note);
+    }
+    let started = async {
+        let server = ControlServer::start(&config.data_dir, Arc::<Controller>::clone(&controller))?;
+        Ok::<_, Failure>((server, answer_monitoring(config, &controller, shell).await?))
+    };
+    let result = match started.await {
+        Ok((server, _monitoring)) => {
+            let result = stay(&args, config, &controller, topics, &interrupt, shell).await;
+            // A client that requested a rollback still waits for the answer.
+            server.finish().await;
+            result
+        }
+        Err(failure) => Err(failure),
+    };
+    let last = controller.status().await;
+    let stopped = controller.stop().await;
+    let followed = result.map_err(|failure| with_status(failure, &last))?;
+    stopped?;
+    end(&args, config, followed, &last)
+}
+
+/// What the first look found.
+struct Ground {
+    cluster_id: String,
+    place: String,
+    topics: u64,
+}
+
+/// Looks at ZooKeeper before anything is written anywhere.
+async fn ground(config: &ControllerConfig, options: &ControllerOptions, shell: &Shell) -> Result<Ground, Failure> {
+    let (data_dir, node_id) = (&config.data_dir, config.node_id);
+    let mut look = pin!(look_if_reachable(options.connector.as_ref()));
+    let looked = match timeout(FIRST_LOOK_MAX, &mut look).await {
+        Ok(looked) => looked?,
+        Err(_) => {
+            let (place, seconds) = (options.connector.describe(), FIRST_LOOK_MAX.as_secs());
+            let late = Failure::failed(format!("no ZooKeeper session with {place} within {seconds} s"));
+            match going_on(data_dir, &WITHOUT_ZOOKEEPER, late, shell).await {
+                Ok(ground) => return Ok(ground),
+                Err(_) => look.await?,
+            }
+        }
+    };
+    let seen = match looked {
+        Ok(seen) => seen,
+        // Even without ZooKeeper, the quorum may need this controller for a majority, and brokers in KRaft mode need
+        // the quorum.
+        Err(error) => return going_on(data_dir, &WITHOUT_ZOOKEEPER, error.into(), shell).await,
+    };
+    let is_served = options.unserved_brokers || config.listener.is_some();
+    let reasons = blockers(&seen, node_id, is_served);
+    if reasons.is_empty() {
+        return Ok(Ground { cluster_id: seen.cluster_id, place: seen.place, topics: seen.topics });
+    }
+    let mut failure =
+        Failure::blocked(format!("the migration of cluster {} can't start", seen.cluster_id)).whys(reasons);
+    if seen.alive_ids().contains(&node_id) {
+        failure = failure.next("choose a node.id that no broker has");
+    }
+    if !seen.alive.is_empty() && !is_served {
+        failure = failure.next(
+            "set listeners, so that it serves the brokers; or, if no client needs them, as in a rehearsal, use --unserved-brokers",
+        );
+    }
+    Err(failure.field("cluster_id", seen.cluster_id))
+}
+
+/// Refuses a port that is open by an oversight, and a listener at which no broker could register.
+async fn check_doors(config: &ControllerConfig, options: &ControllerOptions) -> Result<(), Failure> {
+    let Some(brokers) = &options.brokers else { return Ok(()) };
+    let (quorum, file) = (&config.quorum, &brokers.agreed.file);
+    let (own, theirs) = (&quorum.listener_name, quorum.inter_broker_listener());
+    let has_login = |name: &str| file.protocol_of(name).is_some_and(|it| it.sasl) || file.has_mtls_at(name);
+    let is_local =
+        |at: &str| at.starts_with("localhost:") || at.parse().is_ok_and(|it: SocketAddr| it.ip().is_loopback());
+    if let Some(at) = config.peer_listener.as_ref().filter(|at| !is_local(at))
+        && has_login(own)
+        && quorum.peer_protocol == PeerProtocol::Unset
+    {
+        return Err(Failure::usage(format!(
+            "any client that reaches {at} could read the log, and pose as a controller"
+        ))
+        .why("brokers must log in at the controllers, but the controllers would not authenticate to each other")
+        .next(format!("set {} and {}", keys::PEER_KEYSTORE, keys::PEER_TRUSTSTORE))
+        .next(format!("or, if only the controllers can reach that port, set {}=PLAINTEXT", keys::PEER_PROTOCOL)));
+    }
+    if !quorum.relays.is_empty() && has_login(theirs) && file.protocol_of(own).is_none() {
+        return Err(Failure::usage(format!("any client that reaches the listener {own} could use it without a login"))
+            .why(format!("brokers authenticate at {theirs}, but the controllers' file sets no security for {own}"))
+            .next(format!("add {own} to listener.security.protocol.map, as in docs/crossing.md")));
+    }
+    let Some(authorizer) = &options.serving.admin.authorizer else { return Ok(()) };
+    let may = authorizer.allow_everyone_if_no_acl_found || authorizer.super_users.contains(&Principal::anonymous());
+    if may || has_login(own) || has_migrated(&config.data_dir).await {
+        return Ok(());
+    }
+    Err(Failure::blocked("no broker could register here")
+        .why("a broker that doesn't authenticate, with SASL or a certificate, is User:ANONYMOUS, which is not among the super.users")
+        .next(format!("have brokers authenticate at {own}, as in docs/crossing.md"))
+        .next("or, if only brokers and controllers can reach that port, add User:ANONYMOUS to super.users"))
+}
+
+/// Whether the log of a directory has reached dual-write. From then on zookeeper.metadata.migration.enable may be
+/// false.
+async fn has_migrated(data_dir: &Path) -> bool {
+    let path = data_dir.to_owned();
+    let state = tokio::task::spawn_blocking(move || {
+        DataDir::read(&path).ok()??;
+        Some(LogOnDisk::read(&path, None).ok()?.image.zk_migration_state())
+    });
+    matches!(state.await, Ok(Some(ZkMigrationState::Migration | ZkMigrationState::PostMigration)))
+}
+
+/// Continues without ZooKeeper if the log is in one of these states; otherwise returns `failure`.
+async fn going_on(
+    data_dir: &Path,
+    states: &[ZkMigrationState],
+    failure: Failure,
+    shell: &Shell,
+) -> Result<Ground, Failure> {
+    let path = data_dir.to_owned();
+    let read = tokio::task::spawn_blocking(move || {
+        let found = DataDir::read(&path).ok()??;
+        let log = LogOnDisk::read(&path, None).ok()?;
+        Some((log.image.zk_migration_state(), found.cluster_id, log.image.topics().len() as u64))
+    });
+    let (state, cluster_id, topics) = match read.await {
+        Ok(Some(found)) if states.contains(&found.0) => found,
+        _ => return Err(failure),
+    };
+    let (why, place) = match state {
+        ZkMigrationState::PostMigration => {
+            ("the migration is finalized, so ZooKeeper is no longer needed", "no ZooKeeper")
+        }
+        _ => ("everything is copied, so this controller starts, and waits for ZooKeeper", "an unreachable ZooKeeper"),
+    };
+    shell.note(format_args!("{why}; the error was: {failure}"));
+    Ok(Ground { cluster_id, place: place.to_owned(), topics })
+}
+
+async fn answer_monitoring(
+    config: &ControllerConfig,
+    controller: &Arc<Controller>,
+    shell: &Shell,
+) -> Result<Option<MonitoringServer>, Failure> {
+    let Some(address) = &config.metrics_listener else { return Ok(None) };
+    let server = MonitoringServer::start(address, Arc::clone(controller)).await.map_err(|error| {
+        Failure::failed(format!("can't listen for monitoring at {address}"))
+            .because(&error)
+            .next(format!("choose another address in {}", keys::METRICS_LISTENER))
+    })?;
+    shell.note(format_args!("metrics at http://{}/metrics", server.address));
+    Ok(Some(server))
+}
+
+/// Follows the migration to the requested state, or until it is interrupted.
+async fn stay(
+    args: &Args,
+    config: &ControllerConfig,
+    controller: &Controller,
+    topics: u64,
+    interrupt: &Interrupt,
+    shell: &Shell,
+) -> Result<Followed, Failure> {
+    let first = follow(controller, Until::DualWrite, topics, interrupt, shell).await?;
+    if first == Followed::Reached {
+        for line in manifest(&controller.status().await) {
+            shell.say(line);
+        }
+    }
+    let over = matches!(first, Followed::Interrupted | Followed::RolledBack | Followed::HandedOver);
+    if over || args.until.is_some() {
+        return Ok(first);
+    }
+    if first == Followed::Finalized {
+        shell.say("finalized: this is an ordinary KRaft controller now; Ctrl-C stops it");
+        return follow(controller, Until::Stopped, topics, interrupt, shell).await;
+    }
+    shell.say(format_args!(
+        "dual-writing; `zk2kraft status --data-dir {}` shows the state, Ctrl-C stops it",
+        config.data_dir.display()
+    ));
+    follow(controller, Until::Stopped, topics, interrupt, shell).await
+}
+
+fn end(args: &Args, config: &ControllerConfig, followed: Followed, last: &StatusReport) -> VerbResult {
+    if followed == Followed::RolledBack {
+        return rolled_back(args, config, last);
+    }
+    if followed == Followed::HandedOver {
+        return handed_over(config, last);
+    }
+    if followed == Followed::Interrupted && args.until.is_some() {
+        let failure = Failure::failed("stopped before DUAL_WRITE was reached").why("it was interrupted");
+        return Err(with_status(failure.next(GO_ON), last));
+    }
+    if followed == Followed::Finalized {
+        let failure = Failure::blocked("DUAL_WRITE can no longer be reached")
+            .why("the migration is finalized: ZooKeeper is no longer written to, whatever the configuration says")
+            .next("leave out --until to run it as an ordinary KRaft controller");
+        return Err(with_status(failure, last));
+    }
+    let outcome = Outcome::done()
+        .say(match followed {
+            Followed::Reached => format!("{}, and {}", last.driver_state, last.zookeeper_has()),
+            Followed::Interrupted | Followed::Finalized | Followed::RolledBack | Followed::HandedOver => {
+                format!("stopped in {}", last.driver_state)
+            }
+        })
+        .say(GO_ON);
+    let outcome = if last.taking_over { outcome.say(TAKEOVER_UNFINISHED) } else { outcome };
+    Ok(outcome.fields(fields(last)))
+}
+
+/// A trial gives the role back only while controllers run.
+const TAKEOVER_UNFINISHED: &str = "warning: a takeover or a trial is under way, and stopping does not give the controller \
+    role back. Without a majority of these controllers the brokers may have no controller: start them again, and they \
+    finish it; then `zk2kraft rollback` gives the role back at once";
+
+/// The end after a rollback, which is a failure with --until, because dual-write can no longer be reached.
+fn rolled_back(args: &Args, config: &ControllerConfig, last: &StatusReport) -> VerbResult {
+    if args.until.is_some() {
+        let failure = Failure::blocked("the migration was rolled back").why(ASKED_FOR_ROLLBACK);
+        return Err(with_status(failure.next(after_rollback(config)), last));
+    }
+    let outcome = Outcome::done().say(format!("rolled back, in {}", last.driver_state)).say(after_rollback(config));
+    let outcome = outcome.field(ROLLED_BACK, true);
+    Ok(outcome.fields(fields(last)))
+}
+
+/// Leaves the directory to Apache Kafka's controller.
+fn handed_over(config: &ControllerConfig, last: &StatusReport) -> VerbResult {
+    HandedOver::give(&config.data_dir)?;
+    let outcome = Outcome::done()
+        .say("handed over: this controller is done")
+        .say(format!(
+            "start Kafka's controller in its place: kafka-server-start.sh {}",
+            config.data_dir.join(KAFKA_PROPERTIES).display()
+        ))
+        .field(HANDED_OVER, true);
+    Ok(outcome.fields(fields(last)))
+}
+
+fn with_status(failure: Failure, last: &StatusReport) -> Failure {
+    failure.fields(fields(last))
+}
+
+/// The fields of the verb's object: those of `status`, and the memory that this process used.
+fn fields(last: &StatusReport) -> Vec<(String, Value)> {
+    let mut fields = crate::cli::fields_of(last);
+    fields.push(("peak_resident_bytes".to_owned(), peak_resident_bytes().into()));
+    fields
 }
 
 #[cfg(test)]
@@ -78,20 +426,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn brokers_are_told_where_the_controllers_are() {
-        let told = settings("3000@a:9093,3001@b:9093", "CTRL", "SSL", false);
-        for setting in [
-            "controller.quorum.voters=3000@a:9093,3001@b:9093",
-            "controller.listener.names=CTRL",
-            "CTRL:SSL",
-            "zookeeper.metadata.migration.enable=true",
-            "process.roles=broker",
-            "StandardAuthorizer",
+    fn a_version_that_is_not_used_is_told() {
+        let given = Some(MetadataVersion::V3_6_IV1);
+        for (given, in_log, told) in [
+            (None, None, false),
+            (None, Some("3.9-IV0"), false),
+            (given, None, false),
+            (given, Some("3.6-IV1"), false),
+            (given, Some("3.9-IV0"), true),
         ] {
-            assert!(told.iter().any(|line| line.contains(setting)), "{setting}: {told:?}");
+            let note = version_note(given, in_log);
+            assert_eq!(note.is_some(), told, "{given:?} {in_log:?}");
+            assert!(note.is_none_or(|note| note.contains("3.9-IV0") && note.contains("3.6-IV1")));
         }
-        assert!(!told.concat().contains("sasl"), "{told:?}");
-        let logins = settings("3000@a:9093", "CTRL", "SASL_SSL", false).concat();
-        assert!(logins.contains("listener.name.ctrl.plain.sasl.jaas.config="), "{logins}");
     }
 }

@@ -14,7 +14,7 @@ pub(super) fn open(data_dir: &Path) -> Result<DataDir, Failure> {
     DataDir::read(data_dir)?.ok_or_else(|| {
         Failure::failed(format!("{} is not a data directory", data_dir.display()))
             .why("it has no meta.properties")
-            .next("check --data-dir; `migrate` creates one")
+            .next("check --data-dir; a controller creates the one in its log.dirs")
     })
 }
 

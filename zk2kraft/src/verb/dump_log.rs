@@ -115,7 +115,7 @@ fn conclude(args: &Args, counts: &Counts, damage: &[Damage], shell: &Shell) -> V
     for found in damage {
         failure = failure.why(found.to_string());
         if is_torn_end(found) {
-            failure = failure.next("the end is torn, as after a kill: the next `migrate` repairs it");
+            failure = failure.next("the end is torn, as after a kill: the controller repairs it at its next start");
         }
     }
     if *unreadable > 0 {
@@ -382,7 +382,7 @@ mod tests {
         let torn = [&sound[..], &sound[..30]].concat();
         let failure = dumped(&torn, false).unwrap_err();
         assert_eq!(failure.exit(), controller::failure::Exit::Damaged);
-        assert!(failure.lines().join("\n").contains("the next `migrate` repairs it"));
+        assert!(failure.lines().join("\n").contains("the controller repairs it at its next start"));
         let fields = failure.into_fields();
         assert_eq!((&fields["damage"][0]["position"], &fields["batches"]), (&sound.len().into(), &1.into()));
         assert!(dumped(&torn, true).is_ok(), "a process may be writing it");

@@ -105,7 +105,7 @@ async fn attempt(args: &Args, dry_run: bool, interrupt: &Interrupt, shell: &Shel
             if dry_run {
                 return Err(Failure::blocked(format!("no controller runs in {}", data_dir.display()))
                     .why("checking needs one, and one that starts writes to ZooKeeper")
-                    .next("start `migrate`, then run this again; or finalize without a question, with --yes"));
+                    .next("start the controller, then run this again; or finalize without a question, with --yes"));
             }
             AuditLog::of(data_dir).around(Some(operator()), &request, by_itself(args, opened, interrupt, shell)).await
         }
@@ -129,7 +129,7 @@ fn judge(state: ZkMigrationState, end_offset: i64) -> Result<Option<FinalizeRepo
         ZkMigrationState::None | ZkMigrationState::PreMigration | ZkMigrationState::Zk => {
             Err(Failure::blocked("there is no migration to finalize")
                 .why(format!("the log is in state {state}: nothing was copied into it"))
-                .next("run `migrate` first; finalize once it dual-writes and all brokers run in KRaft mode"))
+                .next("start the controllers first; finalize once it dual-writes and all brokers run in KRaft mode"))
         }
     }
 }

@@ -67,7 +67,7 @@ fn foretold(report: &GoReport, within: u64) -> Outcome {
         .say("  2. copy the metadata into their log, and from then on write every change to both,")
         .say(format!("  3. give the role back, unless every broker shows within {within} s that it works with them."));
     let listeners = report.without_controller.iter().map(|listener| {
-        format!("clients at {listener} won't be able to create or delete topics until a broker runs in KRaft mode: see --client-listener of `migrate`")
+        format!("clients at {listener} won't be able to create or delete topics until a broker runs in KRaft mode: see zk2kraft.relay.* in docs/cli/controller.md")
     });
     let warnings = report.out_of_step.iter().cloned().chain(left_out(report)).chain(listeners);
     warnings.fold(outcome, |outcome, why| outcome.say(format!("WARNING: {why}"))).say("Nothing was written.")

@@ -37,7 +37,7 @@ pub struct Args {
     #[arg(long, value_name = "SECONDS", conflicts_with_all = ["undo", "dry_run"], value_parser = clap::value_parser!(u64).range(1..=86_400))]
     wait: Option<u64>,
 
-    /// How to connect to brokers without a PLAINTEXT listener, for --wait: the same file as for `migrate`
+    /// How to connect to brokers without a PLAINTEXT listener, for --wait: a file with Kafka's client settings, or that of one of our controllers
     #[arg(long, value_name = "FILE", requires = "wait")]
     broker_client_config: Option<PathBuf>,
 

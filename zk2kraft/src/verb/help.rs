@@ -17,7 +17,7 @@ const CHAPTERS: [(&str, &[&str]); 5] = [
     (
         "The migration",
         &[
-            "migrate --data-dir DIR --zookeeper zk1:2181/kafka --broker-listener one:9093 --one-restart 3000@one:9092",
+            "controller /etc/zk2kraft/3000.properties",
             "go --data-dir DIR --dry-run",
             "roll --data-dir DIR --config 'ssh {host} cat server.properties' --restart './restart.sh {broker}'",
             "next --data-dir DIR --broker-config server.properties --write kraft.properties",
@@ -39,7 +39,6 @@ const CHAPTERS: [(&str, &[&str]); 5] = [
     (
         "Other ways to migrate, and helpers",
         &[
-            "controller --data-dir DIR --zookeeper zk1:2181/kafka --broker-listener one:9093",
             "export --zookeeper zk1:2181/kafka --data-dir DIR --controller one:9093",
             "connect --data-dir DIR",
             "completions bash",

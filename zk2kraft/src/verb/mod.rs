@@ -11,7 +11,6 @@ mod go;
 mod hand_over;
 mod help;
 mod manual;
-mod migrate;
 mod next;
 mod output;
 mod plan;
@@ -52,10 +51,8 @@ pub enum Verb {
     /// Save Kafka's part of a ZooKeeper to a file: data, versions, access lists
     Backup(backup::Args),
     /// Run a controller in the foreground: copy ZooKeeper's metadata into a log, then keep both in sync
-    Migrate(Box<migrate::Args>),
-    /// Like `migrate`, but first print the settings that your brokers need
-    Controller(Box<migrate::Args>),
-    /// Take over brokers that run without migration settings, once `migrate --one-restart` is ready
+    Controller(self::controller::Args),
+    /// Take over brokers that run without migration settings, once the controllers are ready
     Go(go::Args),
     /// Show which broker can be restarted into KRaft mode now, and write its new configuration
     Next(next::Args),
@@ -102,8 +99,7 @@ impl Verb {
             Self::Rehearse(args) => on_tokio(rehearse::run(*args, shell)),
             Self::Plan(args) => on_tokio(plan::run(*args, shell)),
             Self::Backup(args) => on_tokio(backup::run(args, shell)),
-            Self::Migrate(args) => on_tokio(migrate::run(*args, interceptor, shell)),
-            Self::Controller(args) => on_tokio(self::controller::run(*args, interceptor, shell)),
+            Self::Controller(args) => on_tokio(self::controller::run(args, interceptor, shell)),
             Self::Go(args) => on_tokio(go::run(args, shell)),
             Self::Next(args) => on_tokio(next::run(args, shell)),
             Self::Wait(args) => on_tokio(wait::run(args, shell)),

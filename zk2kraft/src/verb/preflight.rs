@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use broker_service::channel::ChannelSecurity;
 use controller::failure::Failure;
 use controller::finding::{Code, Finding, Group, Severity, grouped};
+use controller::read_client_security;
 use controller::words::counted;
 use kafka_config::BrokerConfig;
 use metadata_core::id::NodeId;
@@ -13,7 +14,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::shell_command;
 
 use crate::backup;
-use crate::cli::{Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, channel_security};
+use crate::cli::{Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, channel_security, unusable_file};
 use crate::plan::Choices;
 use crate::preflight::{Cluster, Plan, judge, look};
 
@@ -59,8 +60,8 @@ pub(super) struct Args {
 /// How to ask brokers for their settings, and what to check them for.
 #[derive(clap::Args)]
 pub(super) struct WayArgs {
-    /// How to connect to brokers whose listener is not PLAINTEXT, to ask for their settings: the same file as for
-    /// `migrate`
+    /// How to connect to brokers whose listener is not PLAINTEXT, to ask for their settings: a file with Kafka's client
+    /// settings; by default the keys zk2kraft.client.* in the controllers' file
     #[arg(long, value_name = "FILE")]
     broker_client_config: Option<PathBuf>,
 
@@ -70,7 +71,7 @@ pub(super) struct WayArgs {
     inter_broker_listener: Option<String>,
 
     /// The brokers will get migration settings first, as in docs/migration-mode.md: leave out what matters only for
-    /// --one-restart
+    /// brokers without them
     #[arg(long)]
     migration_mode: bool,
 }
@@ -80,8 +81,11 @@ impl WayArgs {
     ///
     /// # Errors
     /// A file can't be read or used.
-    pub(super) fn security(&self) -> Result<ChannelSecurity, Failure> {
-        channel_security(self.broker_client_config.as_deref())
+    pub(super) fn security(&self, file: &ZooKeeperArgs) -> Result<ChannelSecurity, Failure> {
+        match (&self.broker_client_config, &file.zookeeper_config) {
+            (None, Some(path)) => read_client_security(&file.quorum()?).map_err(|error| unusable_file(path, &error)),
+            (client, _) => channel_security(client.as_deref()),
+        }
     }
 
     /// What is planned for controllers with this configuration file and these ids.
@@ -89,8 +93,14 @@ impl WayArgs {
     /// # Errors
     /// As [`Plan::read`].
     pub(super) fn plan(&self, file: &ZooKeeperArgs, ids: BTreeSet<NodeId>) -> Result<Plan, Failure> {
-        let inter_broker_listener = self.inter_broker_listener.as_ref().map(|name| name.to_uppercase());
-        Ok(Plan { ids, inter_broker_listener, migration_mode: self.migration_mode, ..Plan::read(file)? })
+        let plan = Plan::read(file)?;
+        let named = self.inter_broker_listener.as_ref().map(|name| name.to_uppercase());
+        Ok(Plan {
+            ids,
+            inter_broker_listener: named.or(plan.inter_broker_listener.clone()),
+            migration_mode: self.migration_mode,
+            ..plan
+        })
     }
 }
 
@@ -115,15 +125,21 @@ impl Args {
         let ZooKeeperArgs { zookeeper, zookeeper_config } = &self.zookeeper;
         // A plan that is made from a backup does not know the address.
         let unknown = zookeeper_config.is_none().then(|| "ZOOKEEPER:2181".to_owned());
-        let connect =
-            zookeeper.as_ref().map(ToString::to_string).or(unknown).map(|it| shell_command!(" --zookeeper {}", it));
+        let connect = zookeeper
+            .as_ref()
+            .map(ToString::to_string)
+            .or(unknown.clone())
+            .map(|it| shell_command!(" --zookeeper {}", it));
         let file = zookeeper_config.as_ref().map(|file| shell_command!(" --zookeeper-config {}", file));
         let client =
             self.way.broker_client_config.as_ref().map(|file| shell_command!(" --broker-client-config {}", file));
         let version = Some(self.metadata_version).filter(|it| *it != MetadataVersion::LATEST_PRODUCTION);
-        let plan = Plan::read(&self.zookeeper)?;
+        let plan = self.way.plan(&self.zookeeper, BTreeSet::new())?;
         Ok(Choices {
-            has_file: zookeeper_config.is_some(),
+            file: zookeeper_config.clone(),
+            zookeeper: zookeeper.as_ref().map(ToString::to_string).or(unknown.clone()),
+            client_file: self.way.broker_client_config.clone(),
+            metadata_version: version,
             has_hidden_settings: plan.controllers.file.cluster.has_hidden(),
             protocol_map: plan.protocol_map,
             zookeeper_flags: connect.into_iter().chain(file).collect(),
@@ -131,7 +147,7 @@ impl Args {
             version_flag: version
                 .map(|it| shell_command!(" --metadata-version {}", it.to_string()))
                 .unwrap_or_default(),
-            inter_broker_listener: self.way.inter_broker_listener.as_ref().map(|name| name.to_uppercase()),
+            inter_broker_listener: plan.inter_broker_listener,
             migration_mode: self.way.migration_mode,
             files_flags: self.broker_config.iter().map(|file| shell_command!(" --broker-config {}", file)).collect(),
             ..Choices::default()
@@ -167,7 +183,7 @@ pub(super) async fn examine(args: &Args, shell: &Shell) -> Result<Examined, Fail
     let zookeeper = backup::live_or_kept(&args.zookeeper, args.from.as_deref(), shell)?;
     let configs = args.configs()?;
     let plan = args.way.plan(&args.zookeeper, args.node_ids.iter().copied().map(NodeId).collect())?;
-    let cluster = look(&zookeeper, args.metadata_version, &args.way.security()?).await?;
+    let cluster = look(&zookeeper, args.metadata_version, &args.way.security(&args.zookeeper)?).await?;
     let findings = judge(&cluster, &configs, &plan);
     let min_in_sync = configs.iter().filter_map(|(_, config)| config.min_in_sync()).max();
     Ok(Examined { zookeeper, cluster, findings, min_in_sync })

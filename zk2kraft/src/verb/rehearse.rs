@@ -48,7 +48,9 @@ async fn until_its_end(args: Args, shell: &Shell) -> VerbResult {
     let zookeeper = backup::live_or_kept(&args.zookeeper, args.from.as_deref(), shell)?;
     // A file has no brokers to ask.
     if args.from.is_none() {
-        let found = in_the_way(&zookeeper, &args.way.security()?, &args.way.plan(&args.zookeeper, [].into())?).await?;
+        let found =
+            in_the_way(&zookeeper, &args.way.security(&args.zookeeper)?, &args.way.plan(&args.zookeeper, [].into())?)
+                .await?;
         refuse(&found, "this cluster can't be migrated as it is")?;
     }
     // The rehearsal ignores access lists, so they are read only for a dump.

@@ -22,7 +22,7 @@ use crate::fleet::{Asked, ControllersArgs, Place};
 const ELECTION_SECONDS: u64 = 30;
 
 /// How to migrate again after a rollback.
-const OURS_ANEW: &str = "for a new migration use a fresh --data-dir; with --one-restart the same one will do";
+const OURS_ANEW: &str = "for a new migration use new data directories, unless the brokers have no migration settings";
 const KAFKAS_ANEW: &str = "never start those controllers again, because they would migrate again from their old log: delete their metadata \
                            directories, and format them again for a new migration; on brokers before Kafka 3.7.1 delete __cluster_metadata-0, too, while they are stopped";
 
@@ -80,7 +80,9 @@ fn look_again(path: &Path, args: &Args, report: &RollbackReport) -> String {
     match &args.zookeeper.zookeeper_config {
         Some(file) => format!("`{}`", shell_command!("{} --zookeeper-config {}", command, file)),
         None => {
-            format!("`{command}`, with the --zookeeper-config of `migrate` if ZooKeeper requires TLS or authentication")
+            format!(
+                "`{command}`, with a controller's file as --zookeeper-config if ZooKeeper requires TLS or authentication"
+            )
         }
     }
 }

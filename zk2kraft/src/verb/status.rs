@@ -93,7 +93,7 @@ async fn on_disk(data_dir: &Path) -> Result<Told, Failure> {
     let (DataDir { node_id, cluster_id, path, .. }, log) = found;
     let damage = damage_of(&log, &path);
     let torn = (log.damage.is_some() && damage.is_none())
-        .then_some("the end of the log is torn, as after a kill: the next `migrate` repairs it");
+        .then_some("the end of the log is torn, as after a kill: the controller repairs it at its next start");
     let image = &log.image;
     let report = StatusReport {
         driver_state: NOT_RUNNING.to_owned(),
@@ -106,7 +106,9 @@ async fn on_disk(data_dir: &Path) -> Result<Told, Failure> {
             (Some(_), _) => {
                 "a process holds this data directory and does not answer: it is starting or stopping".to_owned()
             }
-            (None, None) => "no controller answers for this data directory: start `migrate`".to_owned(),
+            (None, None) => {
+                "no controller answers for this data directory: start it with `zk2kraft controller FILE`".to_owned()
+            }
         }),
         decision: None,
         warnings: Vec::new(),

@@ -75,7 +75,7 @@ async fn by_controller<'a>(leader: &'a Place, args: &Args, shell: &Shell) -> Res
 fn only_by_a_controller() -> Failure {
     Failure::failed("nothing was mended")
         .why("none of zk2kraft's controllers runs here, and only they may write")
-        .next("start `migrate`, then run the same command again")
+        .next("start the controller, then run the same command again")
 }
 
 /// Shows the differences, has the controller correct them, and compares again.
@@ -104,7 +104,7 @@ async fn by_itself(path: &Path, args: &Args, shell: &Shell) -> Result<VerifyRepo
     if position.last().is_none() {
         return Err(Failure::failed("there is nothing to compare with")
             .why("ZooKeeper was never written from this log, according to /migration")
-            .next("start `migrate`"));
+            .next("start the controller"));
     }
     if let Some(failure) = status::damage_of(&whole, path).filter(|_| position.end_offset > whole.end.end_offset) {
         return Err(failure);
@@ -113,7 +113,7 @@ async fn by_itself(path: &Path, args: &Args, shell: &Shell) -> Result<VerifyRepo
         return Err(Failure::damaged("ZooKeeper is ahead of the log")
             .why(format!("ZooKeeper is at {position}, the log on disk ends at {}", whole.end))
             .next(
-                "if the machine lost power, start `migrate` once; otherwise find the newest copy of the data directory",
+                "if the machine lost power, start the controller once; otherwise find the newest copy of the data directory",
             ));
     }
     let log = LogOnDisk::read_async(path, Some(position.end_offset)).await?;

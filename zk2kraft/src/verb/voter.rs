@@ -58,7 +58,7 @@ impl Voter {
 
 pub(crate) async fn run(args: Args) -> VerbResult {
     let data_dir = args.data_dir.ok_or_else(|| {
-        Failure::usage("no controller is named").next("add --data-dir DIR, the directory of the running `migrate`")
+        Failure::usage("no controller is named").next("add --data-dir DIR, the directory of a running controller")
     })?;
     let data_dir = leader_dir(&data_dir).await?;
     let request = args.what.request();

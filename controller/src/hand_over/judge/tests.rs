@@ -1,7 +1,5 @@
-use std::path::Path;
-
-use broker_service::settings::ListenerSettings;
 use kafka_config::Properties;
+use kafka_config::controller_config::ControllerConfig;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs, TopicId};
 use metadata_core::image::{ConfigResourceType, MetadataDelta};
 use metadata_core::metadata_version::MetadataVersion;
@@ -11,7 +9,6 @@ use metadata_core::record::{
 use metadata_core::uuid::Uuid;
 
 use super::*;
-use crate::hand_over::OwnListener;
 
 const ORDERS: TopicId = TopicId(Uuid::from_u64_pair(1, 1));
 
@@ -44,17 +41,8 @@ fn image(more: Vec<MetadataRecord>) -> MetadataImage {
 }
 
 fn successor(text: &str) -> Successor {
-    let file = Properties::parse(text).unwrap();
-    let listener = OwnListener {
-        name: "CONTROLLER",
-        listen: "c:9093",
-        voters: "3000@c:9093".to_owned(),
-        files: None,
-        authorities: None,
-        settings: ListenerSettings::read(&file, "CONTROLLER").unwrap(),
-        file,
-    };
-    Successor::of(NodeId(3000), Path::new("/data"), listener)
+    let file = "process.roles=controller\nnode.id=3000\nlog.dirs=/d\nlisteners=CONTROLLER://c:9093\n";
+    Successor::of(&ControllerConfig::of(Properties::parse(&[file, text].concat()).unwrap()).unwrap()).unwrap()
 }
 
 fn config(kind: ConfigResourceType, name: &str, key: &str, value: &str) -> MetadataRecord {
@@ -157,7 +145,7 @@ fn controllers_that_may_not_speak_with_each_other_do_not_take_over() {
         judge(&Standing { image: &image, voters: &voters, release, successor, authorizer }).blockers.join("\n")
     };
     assert!(blocked(Some(&successor("")), Some(&nobody)).contains("are User:ANONYMOUS to each other"));
-    assert!(blocked(None, None).contains("--broker-listener"));
+    assert!(blocked(None, None).contains("set listeners"));
     let login = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT\nlistener.name.controller.sasl.enabled.mechanisms=PLAIN\n\
                  listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
                  username=\"c\" password=\"x\" user_c=\"x\";\n";

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use controller::failure::Failure;
+use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use zk2kraft::cli::{Interrupt, Shell, ZooKeeper};
-use zk2kraft::fleet::{Fleet, FleetSpec};
 
 use super::report::Size;
 use super::takeover::{Takeover, kill_leader};
 use super::{CHANGES, CONTROLLERS};
-use crate::bench::not_written;
+use crate::local_quorum::{LocalQuorum, LocalQuorumSpec};
 use crate::own;
 use crate::seed::{Blueprint, HeldBrokers, SeedOptions};
 use crate::verb::seed::{properties, write_seed};
@@ -51,24 +51,19 @@ pub(super) async fn measure(
     Ok(Size::of(seeded.partitions, seeded.topics, CHANGES, killed?))
 }
 
-fn start(zookeeper: &ZooKeeper, folder: &Path) -> Result<Fleet, Failure> {
-    std::fs::create_dir_all(folder).map_err(|error| not_written(folder, &error))?;
-    let config = folder.join("zookeeper.properties");
-    std::fs::write(&config, properties(&zookeeper.connector.describe()))
-        .map_err(|error| not_written(&config, &error))?;
+fn start(zookeeper: &ZooKeeper, folder: &Path) -> Result<LocalQuorum, Failure> {
     let program = own::program()?;
-    Fleet::start(FleetSpec {
+    LocalQuorum::start(LocalQuorumSpec {
         program,
         folder: folder.to_owned(),
         ids: (FIRST_ID..FIRST_ID + CONTROLLERS).map(NodeId).collect(),
-        arguments: ["--unserved-brokers", "--zookeeper-config", &config.display().to_string()]
-            .map(str::to_owned)
-            .into(),
+        settings: Properties::parse(&properties(&zookeeper.connector.describe()))?,
+        flags: vec!["--unserved-brokers".to_owned()],
         brokers: None,
     })
 }
 
-async fn kills(fleet: &mut Fleet, rounds: u32, shell: &Shell) -> Result<Vec<Takeover>, Failure> {
+async fn kills(fleet: &mut LocalQuorum, rounds: u32, shell: &Shell) -> Result<Vec<Takeover>, Failure> {
     let mut kills = Vec::new();
     for round in 1..=rounds {
         let kill = kill_leader(fleet, round).await;

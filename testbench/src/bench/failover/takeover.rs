@@ -9,10 +9,10 @@ use controller::control::{ChangesMade, Request, ask};
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use serde::Serialize;
-use zk2kraft::fleet::Fleet;
 
 use super::CHANGES;
 use super::watch::{Seen, look, look_at, wait};
+use crate::local_quorum::LocalQuorum;
 
 /// A config that every broker has. Changing it is a small change, and the same in every round.
 const CONFIG: &str = "log.cleaner.threads";
@@ -41,7 +41,7 @@ pub(crate) struct Takeover {
 ///
 /// # Errors
 /// The controllers don't reach this state, or there was a second election meanwhile.
-pub(super) async fn kill_leader(fleet: &mut Fleet, round: u32) -> Result<Takeover, Failure> {
+pub(super) async fn kill_leader(fleet: &mut LocalQuorum, round: u32) -> Result<Takeover, Failure> {
     let leads = |seen: &Seen| seen.settled().map(|(id, health)| (id, health.epoch));
     let (killed, epoch) = wait(fleet, "a leader is in dual-write, and all have the whole log", leads).await?;
     let status_ms = time_of_a_status(fleet, killed).await?;
@@ -89,19 +89,23 @@ fn moved_on(next: NodeId, epoch: i32, id: NodeId, now: i32) -> Failure {
 }
 
 /// Makes a small change, which waits at the gate until the leader has claimed ZooKeeper.
-async fn change(fleet: &Fleet, leader: NodeId, round: u32) -> Result<ChangesMade, Failure> {
+async fn change(fleet: &LocalQuorum, leader: NodeId, round: u32) -> Result<ChangesMade, Failure> {
     let values = BTreeMap::from([(CONFIG.to_owned(), Secret::new(round.to_string()))]);
     let change = Change::SetConfigs { resource: Resource::AllBrokers, values };
     asked(fleet, leader, &Request::Change { change }).await
 }
 
-async fn time_of_a_status(fleet: &Fleet, id: NodeId) -> Result<u64, Failure> {
+async fn time_of_a_status(fleet: &LocalQuorum, id: NodeId) -> Result<u64, Failure> {
     let start = Instant::now();
     let _: StatusReport = asked(fleet, id, &Request::Status).await?;
     Ok(millis(start.elapsed()))
 }
 
-async fn asked<T: serde::de::DeserializeOwned>(fleet: &Fleet, id: NodeId, request: &Request) -> Result<T, Failure> {
+async fn asked<T: serde::de::DeserializeOwned>(
+    fleet: &LocalQuorum,
+    id: NodeId,
+    request: &Request,
+) -> Result<T, Failure> {
     let answer = ask(&fleet.data_dir(id), request, |_| {}).await?;
     answer.ok_or_else(|| Failure::failed(format!("controller {id} does not listen")))
 }

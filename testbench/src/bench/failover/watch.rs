@@ -9,7 +9,8 @@ use controller::control::{Request, ask};
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep, timeout};
-use zk2kraft::fleet::Fleet;
+
+use crate::local_quorum::LocalQuorum;
 
 /// Pause between two polls, which is also the precision of the measurement.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
@@ -56,7 +57,7 @@ impl Seen {
 }
 
 /// Polls all running controllers.
-pub(crate) async fn look(fleet: &Fleet) -> Seen {
+pub(crate) async fn look(fleet: &LocalQuorum) -> Seen {
     let mut seen = Seen { running: fleet.members().len(), ..Seen::default() };
     for id in fleet.members().keys() {
         if let Some(health) = look_at(fleet, *id).await {
@@ -67,7 +68,7 @@ pub(crate) async fn look(fleet: &Fleet) -> Seen {
 }
 
 /// Polls one controller; `None` if it does not answer.
-pub(crate) async fn look_at(fleet: &Fleet, id: NodeId) -> Option<HealthReport> {
+pub(crate) async fn look_at(fleet: &LocalQuorum, id: NodeId) -> Option<HealthReport> {
     let dir = fleet.data_dir(id);
     timeout(ANSWER_WITHIN, ask(&dir, &Request::Health, |_| {})).await.ok()?.ok()?
 }
@@ -77,7 +78,7 @@ pub(crate) async fn look_at(fleet: &Fleet, id: NodeId) -> Option<HealthReport> {
 /// # Errors
 /// This takes longer than [`PATIENCE`], or a controller ended unexpectedly.
 pub(crate) async fn wait<T>(
-    fleet: &Fleet,
+    fleet: &LocalQuorum,
     what: &str,
     mut found: impl FnMut(&Seen) -> Option<T>,
 ) -> Result<T, Failure> {
@@ -89,7 +90,9 @@ pub(crate) async fn wait<T>(
         }
         for (id, process) in fleet.members() {
             if let Some(ended) = process.ended() {
-                return Err(ended.failure(&format!("controller {id} ended unexpectedly")));
+                return Err(Failure::failed(format!("controller {id} ended unexpectedly"))
+                    .why(ended.to_string())
+                    .next(format!("see {}", fleet.log_file(*id).display())));
             }
         }
         if Instant::now() > deadline {

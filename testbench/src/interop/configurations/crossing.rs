@@ -6,6 +6,7 @@ use std::process::Stdio;
 
 use broker_service::channel::BrokerSettings;
 use controller::failure::Failure;
+use kafka_config::controller_config::keys;
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol};
 use serde::Serialize;
 use serde_json::Value;
@@ -15,7 +16,7 @@ use super::shape::{Places, Shape};
 use crate::interop::Lab;
 use crate::interop::lab::{failed, port};
 use crate::kafka::{Kafka, KafkaServer, Program, ServerSpec, tail, write_private};
-use crate::own::{end, finished, output, program, this_program, wait_for_status};
+use crate::own::{controller_command, end, finished, output, program, this_program, wait_for_status};
 
 const CONTROLLER: &str = "3000";
 
@@ -165,23 +166,15 @@ async fn all_the_way(lab: &Lab, tools: &Tools, shape: &Shape, crossed: &mut Cros
     let mut broker = KafkaServer::start(spec).await.map_err(failed("the broker does not start in ZooKeeper mode"))?;
 
     let controllers = folder.join("controllers.properties");
-    between.controllers(&config, &address).write(&controllers).map_err(Failure::unwritten(&controllers))?;
-    let mut flags = vec!["--inter-broker-listener".to_owned(), between.listener.clone()];
-    flags.extend(between.client_config(&config, &folder, &tools.tls)?);
-    add_advised_lines(&file, &controllers, &flags).await?;
-    crossed.refused = blocker(&file, &controllers, &flags, shape).await?;
+    let mut settings = between.controllers(&config, &address);
+    between.add_credentials(&mut settings, &config, &tools.tls);
+    settings.write(&controllers).map_err(Failure::unwritten(&controllers))?;
+    add_advised_lines(&file, &controllers).await?;
+    crossed.refused = blocker(&file, &controllers, shape).await?;
     if crossed.refused.is_some() {
         return Ok(());
     }
-    if between.protocol.tls {
-        let (own, authorities) = (tools.tls.join("own.pem"), tools.tls.join("ca.pem"));
-        for (flag, file) in [("cert", &own), ("key", &own), ("ca", &authorities)] {
-            flags.extend([format!("--broker-listener-{flag}"), file.display().to_string()]);
-        }
-        flags.extend(["--broker-listener-client-auth", "none"].map(str::to_owned));
-    }
-    flags.extend(["--broker-config".to_owned(), file.display().to_string()]);
-    let mut controller = Controller::start(&folder, &controllers, &flags)?;
+    let mut controller = Controller::start(&folder, &controllers, &between.listener, &file)?;
     let crossing = controller.roll(tools, (&file, &changed), &mut broker, crossed).await;
     end(&mut controller.child).await;
     crossing.map_err(|failure| failure.why(tail(&fs::read_to_string(&controller.said).unwrap_or_default(), 5)))
@@ -204,23 +197,23 @@ async fn set(
     tools.old.run(Program::Configs, &arguments, "").await.map(drop).map_err(failed("a dynamic config is not set"))
 }
 
-async fn preflight(file: &Path, controllers: &Path, flags: &[String]) -> Result<Value, Failure> {
+async fn preflight(file: &Path, controllers: &Path) -> Result<Value, Failure> {
     let mut command = this_program("preflight")?;
-    command.arg("--zookeeper-config").arg(controllers).arg("--broker-config").arg(file).args(flags);
+    command.arg("--zookeeper-config").arg(controllers).arg("--broker-config").arg(file);
     Ok(output(command).await?.1)
 }
 
 /// Adds the lines that `preflight` shows to the controllers' file, as an operator would.
-async fn add_advised_lines(file: &Path, controllers: &Path, flags: &[String]) -> Result<(), Failure> {
-    let object = preflight(file, controllers, flags).await?;
+async fn add_advised_lines(file: &Path, controllers: &Path) -> Result<(), Failure> {
+    let object = preflight(file, controllers).await?;
     let remedies = object["findings"].as_array().into_iter().flatten().filter_map(|finding| finding["remedy"].as_str());
     let lines: Vec<String> = remedies.flat_map(|remedy| remedy.lines().skip(1)).map(str::to_owned).collect();
     add(controllers, &lines)
 }
 
 /// The blocker that `preflight` finds, if the shape has one.
-async fn blocker(file: &Path, controllers: &Path, flags: &[String], shape: &Shape) -> Result<Option<String>, Failure> {
-    let object = preflight(file, controllers, flags).await?;
+async fn blocker(file: &Path, controllers: &Path, shape: &Shape) -> Result<Option<String>, Failure> {
+    let object = preflight(file, controllers).await?;
     let findings = object["findings"].as_array().cloned().unwrap_or_default();
     let blockers = findings.iter().filter(|finding| finding["severity"] == "blocker");
     let codes: Vec<_> = blockers.filter_map(|finding| finding["code"].as_str()).collect();
@@ -266,6 +259,7 @@ impl Between {
         let for_brokers = if protocol.tls { "SASL_SSL" } else { "SASL_PLAINTEXT" };
         let mut controllers = Properties::new()
             .with("zookeeper.connect", zookeeper)
+            .with(keys::INTER_BROKER_LISTENER, listener)
             .with("listener.security.protocol.map", format!("{listener}:{protocol},CONTROLLER:{for_brokers}"))
             .with("listener.name.controller.sasl.enabled.mechanisms", "PLAIN")
             .with("listener.name.controller.plain.sasl.jaas.config", USERS);
@@ -281,11 +275,8 @@ impl Between {
         controllers
     }
 
-    /// The flag for connections to the broker, if its listener needs one.
-    fn client_config(&self, config: &BrokerConfig, folder: &Path, tls: &Path) -> Result<Vec<String>, Failure> {
-        if self.protocol == SecurityProtocol::PLAINTEXT {
-            return Ok(Vec::new());
-        }
+    /// Adds the controllers' certificate, and their login at the broker, as far as its listener needs them.
+    fn add_credentials(&self, controllers: &mut Properties, config: &BrokerConfig, tls: &Path) {
         let mut client = Properties::new();
         if self.protocol.tls {
             client.set("ssl.truststore.type", "PEM");
@@ -293,6 +284,7 @@ impl Between {
             // Brokers that don't ask for a certificate get none.
             client.set("ssl.keystore.type", "PEM");
             client.set("ssl.keystore.location", tls.join("own.pem").display());
+            client.iter().for_each(|(key, value)| controllers.set(key, value));
         }
         if self.protocol.sasl {
             let own = format!("listener.name.{}.plain.sasl.jaas.config", self.listener.to_lowercase());
@@ -302,22 +294,22 @@ impl Between {
                 config.get(&own).or_else(|| config.get("sasl.jaas.config")).unwrap_or_default(),
             );
         }
-        let file = folder.join("client.properties");
-        client.write(&file).map_err(Failure::unwritten(&file))?;
-        Ok(vec!["--broker-client-config".to_owned(), file.display().to_string()])
+        client.iter().for_each(|(key, value)| controllers.set(&format!("{}{key}", keys::CLIENT_PREFIX), value));
     }
 }
 
 impl Controller {
-    fn start(folder: &Path, config: &Path, flags: &[String]) -> Result<Self, Failure> {
+    fn start(folder: &Path, config: &Path, between_brokers: &str, broker_file: &Path) -> Result<Self, Failure> {
         let (data_dir, said) = (folder.join("controller"), folder.join("controller.log"));
         let log = File::create(&said).map_err(Failure::unwritten(&said))?;
-        let mut command = this_program("migrate")?;
-        command.arg("--data-dir").arg(&data_dir).arg("--zookeeper-config").arg(config).args(["--node-id", CONTROLLER]);
-        command.args(["--broker-listener", &format!("localhost:{}", port()?)]);
-        command.args(["--one-restart", &format!("{CONTROLLER}@localhost:{}", port()?)]).args(flags);
+        let settings = Properties::new()
+            .with(keys::NODE_ID, CONTROLLER)
+            .with(keys::LISTENERS, format!("CONTROLLER://localhost:{}", port()?))
+            .with(&keys::relay(between_brokers), format!("{CONTROLLER}@localhost:{}", port()?))
+            .with(keys::BROKER_FILE, broker_file.display());
+        let mut command = controller_command(config, &settings, &data_dir)?;
         let child = command.stdout(Stdio::null()).stderr(log).spawn();
-        let child = child.map_err(|error| Failure::failed("can't start migrate").because(&error))?;
+        let child = child.map_err(|error| Failure::failed("can't start the controller").because(&error))?;
         Ok(Self { child, data_dir, said })
     }
 

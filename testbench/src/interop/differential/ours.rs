@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use controller::failure::{Failure, blocking};
+use kafka_config::Properties;
 use serde_json::Value;
 use store_zk::testkit::server::ZkServer;
 use tokio::process::Command;
@@ -58,8 +59,7 @@ async fn prepare(lab: &Lab, content: &Content) -> Result<(ZkServer, PathBuf, Com
         .write(&config)
         .map_err(|error| Failure::failed(format!("can't write {}", config.display())).because(&error))?;
     let data_dir = folder.join("controller");
-    let mut command = own::this_program("migrate")?;
-    command.arg("--zookeeper-config").arg(&config).arg("--data-dir").arg(&data_dir);
+    let mut command = own::controller_command(&config, &Properties::new(), &data_dir)?;
     command.args(["--unserved-brokers", "--until", "dual-write"]);
     Ok((server, data_dir, command))
 }

@@ -106,8 +106,9 @@ async fn inject_commands(cluster: &Cluster<'_>) -> Result<(), Failure> {
     let flags = [&format!("--zookeeper={}", zookeeper.server.address()), "--inter-broker-listener=PLAINTEXT"];
     while_registered(cluster, &listeners, Some(rack), async || {
         let plan = operator.require(&["plan", flags[0], flags[1]]).await?.text;
-        let commands: Vec<_> = plan.lines().filter_map(|line| line.trim().strip_prefix("$ zk2kraft")).collect();
-        let script: String = commands.iter().flat_map(|arguments| [":", arguments, "\n"]).collect();
+        let commands: Vec<_> = plan.lines().filter_map(|line| line.trim().strip_prefix("$ ")).collect();
+        let script = commands.join("\n").replace("/etc/zk2kraft/", "").replace("kafka-server-start.sh", "zk2kraft");
+        let script = format!("zk2kraft() {{ :; }}\n{script}");
         let ended = Command::new("sh").args(["-c", &script]).current_dir(&run.folder).status();
         let has_run = run.folder.join("INJECTED").exists();
         let is_quoted = script.contains(listener) && ended.is_ok_and(|it| it.success()) && !has_run;

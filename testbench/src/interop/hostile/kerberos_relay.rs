@@ -95,9 +95,8 @@ async fn take_over<'a>(run: &'a Run, kdc: &Kdc) -> Result<(Cluster<'a>, Endpoint
     cluster.start_brokers().await?;
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
     let endpoint = Endpoint { host: "localhost".to_owned(), port: port()?, security_protocol: 2 };
-    cluster
-        .start_controllers_with(&[&format!("--client-listener=CLIENTS={CONTROLLER}@localhost:{}", endpoint.port)])
-        .await?;
+    cluster.controllers.settings.set("zk2kraft.relay.clients", format!("{CONTROLLER}@localhost:{}", endpoint.port));
+    cluster.start_controllers().await?;
     cluster.operator.require(&["go"]).await?;
     cluster.wait_until_in_sync().await?;
     Ok((cluster, endpoint))

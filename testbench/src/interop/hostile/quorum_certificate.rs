@@ -26,8 +26,9 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     // Until the file `mended` exists, 3001 is down and alice runs 3002.
     cluster.controllers.precede_with(&shell_command!(
         r#"cd {}; holder=controller
-        [ -e mended ] || case "$*" in *"--node-id 3001"*) exit;; *"--node-id 3002"*) holder=alice;; esac
-        set -- "$@" --quorum-authorities ca.pem --quorum-certificate $holder.pem --quorum-key $holder.key"#,
+        [ -e mended ] || case "$2" in *3001.properties) exit;; *3002.properties) holder=alice;; esac
+        cat $holder.key $holder.pem > "$2.pem"
+        printf 'zk2kraft.quorum.ssl.%s\n' truststore.location=ca.pem keystore.location="$2.pem" >> "$2""#,
         run.folder
     ))?;
 

@@ -4,13 +4,14 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use controller::failure::Failure;
+use kafka_config::controller_config::keys;
 use kafka_protocol::messages::alter_partition_request::{PartitionData, TopicData};
 use kafka_protocol::messages::{AlterPartitionRequest, BrokerId, SaslAuthenticateRequest, SaslHandshakeRequest};
 use metadata_core::id::NodeId;
 
 use crate::harness::{Cluster, FIRST_CONTROLLER, Run, Setup, accepted};
 use crate::interop::lab::port;
-use crate::kafka::{KafkaConnection, Properties};
+use crate::kafka::KafkaConnection;
 
 pub(super) const CONTROLLER: NodeId = NodeId(FIRST_CONTROLLER);
 pub(super) const ATTACKER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 9);
@@ -41,12 +42,14 @@ impl<'a> SecuredCluster<'a> {
             .setting("listener.security.protocol.map", protocols)
             .setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
             .setting("super.users", "User:broker;User:ANONYMOUS")
-            .broker_setting("inter.broker.listener.name", "INTERNAL")
+            .setting("inter.broker.listener.name", "INTERNAL")
             .broker_setting("sasl.enabled.mechanisms", "PLAIN")
             .broker_setting("sasl.mechanism.inter.broker.protocol", "PLAIN")
             .broker_setting("listener.name.internal.plain.sasl.jaas.config", &jaas)
             .broker_setting("listener.name.clients.plain.sasl.jaas.config", &jaas)
             .broker_setting("listener.name.clients.plain.connections.max.reauth.ms", &SESSION.as_millis().to_string())
+            .controller_setting("zk2kraft.client.sasl.mechanism", "PLAIN")
+            .controller_setting("zk2kraft.client.sasl.jaas.config", &jaas)
             .controller_setting("zk2kraft.accept.super.users", "true")
             .controller_setting("listener.name.controller.sasl.enabled.mechanisms", "PLAIN")
             .controller_setting("listener.name.controller.plain.sasl.jaas.config", &jaas);
@@ -58,19 +61,12 @@ impl<'a> SecuredCluster<'a> {
         cluster.start_brokers().await?;
         cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
 
-        let login = run.folder.join("client.properties");
-        let settings = Properties::new().with("sasl.mechanism", "PLAIN").with("sasl.jaas.config", &jaas);
-        settings.write(&login).map_err(Failure::unwritten(&login))?;
         let (clients, open) = (format!("127.0.0.1:{}", port()?), format!("127.0.0.1:{}", port()?));
         cluster.controllers.precede_with(script)?;
-        cluster
-            .start_controllers_with(&[
-                "--inter-broker-listener=INTERNAL",
-                &format!("--broker-client-config={}", login.display()),
-                &format!("--client-listener=CLIENTS={CONTROLLER}@{clients}"),
-                &format!("--client-listener=PLAINTEXT={CONTROLLER}@{open}"),
-            ])
-            .await?;
+        let settings = &mut cluster.controllers.settings;
+        settings.set(&keys::relay("CLIENTS"), format!("{CONTROLLER}@{clients}"));
+        settings.set(&keys::relay("PLAINTEXT"), format!("{CONTROLLER}@{open}"));
+        cluster.start_controllers().await?;
         cluster.operator.require(&["go"]).await?;
         cluster.wait_until_in_sync().await?;
         let own = cluster.controllers.voters.0.get(&CONTROLLER).cloned().unwrap_or_default();

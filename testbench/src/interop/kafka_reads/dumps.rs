@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use controller::failure::Failure;
+use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use metadata_core::log::{Append, MetadataLog as _};
 use metadata_core::record::{ConfigRecord, VersionedRecord};
@@ -20,7 +21,7 @@ use super::super::agreement::{Agreement, agreement, log_files};
 use super::super::{Findings, Lab};
 use crate::kafka::agree::TYPES_OF_OURS;
 use crate::kafka::{Kafka, Release};
-use crate::own::{end, finished, output, this_program, wait_for_dual_write};
+use crate::own::{controller_command, end, finished, output, this_program, wait_for_dual_write};
 use crate::seed::{Blueprint, HeldBrokers, Manifest};
 
 /// The size of the cluster, and the number of changes.
@@ -141,8 +142,8 @@ async fn states(cluster: &Cluster, folder: &Path, size: &Size) -> Result<Vec<Dum
     let mut found = result?;
 
     // This repairs what the kill left behind, and closes the log.
-    let mut command = cluster.command("migrate", &["--until", "dual-write", "--unserved-brokers"])?;
-    command.arg("--zookeeper-config").arg(&cluster.config);
+    let mut command = controller_command(&cluster.config, &Properties::new(), &cluster.data_dir)?;
+    command.args(["--until", "dual-write", "--unserved-brokers"]);
     finished("migrate after the kill", command).await?;
     cluster.grow().await?;
     let (segments, snapshots) = (log_files(&cluster.data_dir, ".log")?, log_files(&cluster.data_dir, ".checkpoint")?);
@@ -234,11 +235,11 @@ impl Cluster {
     }
 
     fn start(&self) -> Result<Child, Failure> {
-        let mut command = self.command("migrate", &["--unserved-brokers"])?;
-        command.arg("--zookeeper-config").arg(&self.config);
+        let mut command = controller_command(&self.config, &Properties::new(), &self.data_dir)?;
+        command.arg("--unserved-brokers");
         // Discard the output, because a full pipe would block the process.
         command.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null());
-        command.spawn().map_err(|error| Failure::failed("can't start migrate").because(&error))
+        command.spawn().map_err(|error| Failure::failed("can't start the controller").because(&error))
     }
 
     /// Adds records until the log has a second segment, takes a snapshot, and closes the log.

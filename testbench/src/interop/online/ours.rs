@@ -6,16 +6,18 @@ use std::time::Duration;
 use controller::failure::Failure;
 use controller::hand_over::HandedOver;
 use kafka_config::Voters;
+use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
-use zk2kraft::fleet::{Fleet, FleetSpec, FleetView, MemberProcess, MemberView};
+use zk2kraft::fleet::{FleetView, MemberView};
 
 use super::controllers::{IDS, Listeners, addresses, new_folder};
 use super::driven::Driven;
 use super::kafkas::Kafkas;
 use crate::interop::{PASSWORD_ENCODER_SECRET, ZkModeCluster};
 use crate::kafka::{Kafka, Properties, Release};
+use crate::local_quorum::{LocalQuorum, LocalQuorumSpec, MemberProcess};
 use crate::own::{self, counted, finished, output, this_program};
 
 /// How long controllers may take to resume their work after one of them was restarted.
@@ -25,7 +27,7 @@ const RESTARTED_WITHIN: Duration = Duration::from_secs(120);
 const TRIAL: Duration = Duration::from_secs(10);
 
 pub(super) struct Ours {
-    fleet: Fleet,
+    fleet: LocalQuorum,
     folder: PathBuf,
     config: PathBuf,
 }
@@ -39,31 +41,26 @@ impl Ours {
             .with("zookeeper.connect", cluster.zookeeper_connect())
             .with("zookeeper.session.timeout.ms", 18_000)
             .with("password.encoder.secret", PASSWORD_ENCODER_SECRET);
-        listeners.login.set_in(&mut settings);
+        listeners.login.set_in_our_controller(&mut settings)?;
         let unwritten = |error| Failure::failed(format!("can't write {}", config.display())).because(&error);
         settings.write(&config).map_err(unwritten)?;
         let program = own::program()?;
         let brokers = listeners.ports.iter().map(|(id, port)| (NodeId(*id), format!("localhost:{port}"))).collect();
-        let mut arguments = vec!["--zookeeper-config".to_owned(), config.display().to_string()];
-        arguments.extend(listeners.login.arguments());
         // Use the version that `status` recommends, so that KRaft-mode brokers can follow older ones.
         match cluster.brokers.first().map(|broker| broker.spec().kafka.release()) {
-            Some(Release::V3_5 | Release::V3_6) => {
-                arguments.extend(["--metadata-version", "3.7-IV3"].map(str::to_owned))
-            }
-            Some(Release::V3_7 | Release::V3_8) => arguments.extend(["--metadata-version", "3.8"].map(str::to_owned)),
+            Some(Release::V3_5 | Release::V3_6) => settings.set(keys::METADATA_VERSION, "3.7-IV3"),
+            Some(Release::V3_7 | Release::V3_8) => settings.set(keys::METADATA_VERSION, "3.8"),
             _ => {}
         }
-        if let Some(((_, between), for_clients)) = listeners.among_brokers.split_first() {
-            arguments.extend(["--one-restart".to_owned(), addresses(between)]);
-            let for_clients = for_clients.iter().map(|(listener, ports)| format!("{listener}={}", addresses(ports)));
-            arguments.extend(for_clients.flat_map(|there| ["--client-listener".to_owned(), there]));
+        for (listener, ports) in &listeners.among_brokers {
+            settings.set(&keys::relay(listener), addresses(ports));
         }
-        let fleet = Fleet::start(FleetSpec {
+        let fleet = LocalQuorum::start(LocalQuorumSpec {
             program,
             folder: folder.clone(),
             ids: IDS.map(NodeId).into(),
-            arguments,
+            settings,
+            flags: Vec::new(),
             brokers: Some(Voters(brokers)),
         })?;
         Ok(Self { fleet, folder, config })
@@ -117,7 +114,7 @@ impl Ours {
         let mut command = this_program("go")?;
         command.arg("--data-dir").arg(&self.folder).args(["--trial", &TRIAL.as_secs().to_string()]);
         finished("go --trial", command).await?;
-        let ended = |view: &FleetView| view.members.values().all(|member| matches!(member, MemberView::Ended(_)));
+        let ended = |view: &FleetView| view.members.values().all(|member| matches!(member, MemberView::Absent));
         self.fleet.wait("they have ended after a trial", RESTARTED_WITHIN, ended).await?;
         for id in IDS {
             self.fleet.start_member(NodeId(id))?;

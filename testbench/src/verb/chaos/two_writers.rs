@@ -6,12 +6,14 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write as _;
 use std::path::Path;
+use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use controller::LogOnDisk;
 use controller::failure::Failure;
+use kafka_config::Properties;
 use local_process::free_port;
 use store_zk::client::config::ZkClientConfig;
 use store_zk::client::{CreateMode, OpResult, ZkAcl, ZkConnector, ZkError, ZkOp, ZkSession};
@@ -21,7 +23,7 @@ use zk2kraft::cli::{Outcome, Shell, VerbResult};
 
 use super::{Args, Cluster, started};
 use crate::order::{End, Origin, Write, origin};
-use crate::own::{Counts, end, finished, output, wait_for_dual_write, wait_for_status};
+use crate::own::{Counts, controller_command, end, finished, output, wait_for_dual_write, wait_for_status};
 use crate::seed::Random;
 use crate::sim::Setting;
 use crate::stand_in::StandIns;
@@ -224,8 +226,11 @@ pub(super) async fn run(args: &Args, servers: &str, folder: &Path, shell: &Shell
     let listener = format!("127.0.0.1:{}", free_port().map_err(no_port)?);
     let among_brokers = format!("{CONTROLLER}@127.0.0.1:{}", free_port().map_err(no_port)?);
     let start = || {
-        let flags = ["--broker-listener", &listener, "--one-restart", &among_brokers];
-        started(cluster.served_migration(&flags)?)
+        let settings = Properties::new().with("listeners", format!("CONTROLLER://{listener}"));
+        let settings = settings.with("zk2kraft.relay.plaintext", &among_brokers);
+        let mut command = controller_command(&cluster.config, &settings, &cluster.data_dir)?;
+        command.stdout(Stdio::null()).stderr(Stdio::null());
+        started(command)
     };
     let mut controller = start()?;
     let waits = |status: &serde_json::Value| status["driver_state"] == "WAIT_FOR_BROKERS";

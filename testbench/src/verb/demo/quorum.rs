@@ -6,14 +6,16 @@ use std::time::{Duration, Instant};
 use controller::control::{ChangesMade, Request, ask};
 use controller::failure::Failure;
 use controller::{StatusReport, VerifyReport};
+use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use serde::Serialize;
 use serde_json::Value;
 use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper};
-use zk2kraft::fleet::{Fleet, FleetSpec, FleetView, logs_agree, members_in};
+use zk2kraft::fleet::{FleetView, logs_agree, members_in};
 
 use super::story::named_changes;
 use super::{Args, NODE_ID, interrupted, password_encoder, seed};
+use crate::local_quorum::{LocalQuorum, LocalQuorumSpec};
 use crate::own;
 use crate::seed::{Blueprint, HeldBrokers, SeedOptions};
 use crate::zookeeper::{for_large_work, named_or_started, within};
@@ -111,16 +113,15 @@ async fn one(
     let text = crate::verb::seed::properties(&zookeeper.connector.describe());
     std::fs::write(&config, text).map_err(|error| Failure::failed("can't write a file").because(&error))?;
     let program = own::program()?;
-    let spec = FleetSpec {
+    let spec = LocalQuorumSpec {
         program,
         folder: folder.to_owned(),
         ids: (0..i32::from(count)).map(|more| NodeId(NODE_ID.0 + more)).collect(),
-        arguments: ["--unserved-brokers", "--zookeeper-config", &config.display().to_string()]
-            .map(str::to_owned)
-            .into(),
+        settings: Properties::read(&config)?,
+        flags: vec!["--unserved-brokers".to_owned()],
         brokers: None,
     };
-    let mut fleet = Fleet::start(spec)?;
+    let mut fleet = LocalQuorum::start(spec)?;
     shell.say(format_args!("{count} controllers, each a process: {}", fleet.voters()));
     let told = tokio::select! {
         told = tell(args, &mut fleet, shell) => told,
@@ -159,7 +160,7 @@ async fn one(
 
 type QuorumStory = (Vec<Kill>, u64, VerifyReport, StatusReport);
 
-async fn tell(args: &Args, fleet: &mut Fleet, shell: &Shell) -> Result<QuorumStory, Failure> {
+async fn tell(args: &Args, fleet: &mut LocalQuorum, shell: &Shell) -> Result<QuorumStory, Failure> {
     let mut kills = Vec::new();
     if args.kill_leader {
         let copying = |view: &FleetView| leads_in(view, "ZK_MIGRATION") || view.dual_writer().is_some();
@@ -224,7 +225,7 @@ async fn asked<T: serde::de::DeserializeOwned>(data_dir: &Path, request: &Reques
 
 /// Kills the leader of `view`, waits until another has taken over and ZooKeeper is up to date, and restarts it.
 async fn kill_leader(
-    fleet: &mut Fleet,
+    fleet: &mut LocalQuorum,
     view: &FleetView,
     during: &'static str,
     shell: &Shell,

@@ -53,8 +53,14 @@ fn codes(found: &[Finding]) -> BTreeSet<Code> {
 }
 
 /// The only findings in the captured cluster, which has them on purpose.
-const OF_HEALTHY: [Code; 5] =
-    [Code::ConfigGone, Code::ListenerUnreachable, Code::NotCopied, Code::SecretReadable, Code::TooFewReplicas];
+const OF_HEALTHY: [Code; 6] = [
+    Code::BrokerListOpen,
+    Code::ConfigGone,
+    Code::ListenerUnreachable,
+    Code::NotCopied,
+    Code::SecretReadable,
+    Code::TooFewReplicas,
+];
 
 #[tokio::test(start_paused = true)]
 async fn each_planted_defect_is_named_by_its_code_and_a_healthy_cluster_by_none() {
@@ -237,7 +243,7 @@ async fn the_metadata_version_must_suit_every_broker() {
     let configs = [("server.properties".to_owned(), config)];
     let found = judge(&cluster, &configs, &Plan::default());
     let told = |code| found.iter().filter(|it| it.code == code).map(|it| it.remedy.as_str()).collect::<Vec<_>>();
-    assert_eq!(told(Code::MetadataVersion), [format!("start the controllers with --metadata-version {fits}")]);
+    assert_eq!(told(Code::MetadataVersion), [format!("set zk2kraft.metadata.version={fits} in the controllers' file")]);
     assert_eq!((told(Code::BrokerTooOld).len(), told(Code::BrokerIdGenerated).len()), (1, 1));
     cluster.metadata_version = MetadataVersion::V3_6_IV1;
     assert!(judge(&cluster, &configs, &Plan::default()).iter().any(|it| it.cause.contains("several log.dirs")));
@@ -372,7 +378,7 @@ mod on_files {
     use metadata_core::image::MetadataImage;
 
     use super::*;
-    use crate::cli::{BrokersArgs, ZooKeeperArgs};
+    use crate::cli::ZooKeeperArgs;
 
     /// Controllers with each of these files, beside each cluster that was captured, with each of these settings on its brokers.
     #[tokio::test(start_paused = true)]
@@ -403,14 +409,13 @@ mod on_files {
             std::fs::write(&file, format!("zookeeper.connect=fake:1\n{text}")).unwrap();
             let file = ZooKeeperArgs { zookeeper_config: Some(file), ..ZooKeeperArgs::default() };
             let plan = Plan::read(&file).unwrap();
-            let controllers = BrokersArgs {
-                broker_listener: Some("c:1".to_owned()),
-                controller_listener_name: "CONTROLLER".to_owned(),
-                inter_broker_listener: "PLAINTEXT".to_owned(),
-                one_restart: Some("3000@c:2".parse().unwrap()),
-                ..BrokersArgs::default()
-            };
-            let started = controllers.serve(NodeId(3000), None, &file).ok().flatten();
+            let own = "process.roles=controller\nnode.id=3000\nlog.dirs=d\nlisteners=CONTROLLER://c:1\nzk2kraft.relay.plaintext=3000@localhost:2";
+            let own = Properties::parse(&format!("{}{own}", file.properties().unwrap().text())).unwrap();
+            let started = controller::ControllerOptions::from_config(
+                &kafka_config::controller_config::ControllerConfig::of(own).unwrap(),
+            )
+            .unwrap()
+            .brokers;
             let (does_not_start, agreed) = (started.is_none(), started.map(|it| it.agreed).unwrap_or_default());
             for path in &captured {
                 let backup = Backup::parse(&std::fs::read_to_string(path).unwrap()).unwrap();

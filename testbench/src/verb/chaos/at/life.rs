@@ -137,7 +137,8 @@ impl Life {
     pub(super) async fn die_at(&mut self, moment: Moment) -> Result<Option<String>, Failure> {
         let mut command = self.cluster.migration(&[])?;
         command.env(DIE_AT, moment.to_string());
-        let mut controller = command.spawn().map_err(|error| Failure::failed("can't start migrate").because(&error))?;
+        let mut controller =
+            command.spawn().map_err(|error| Failure::failed("can't start the controller").because(&error))?;
         let lived = self.go(&mut controller).await;
         if lived.is_err() {
             // The client notices the death before the exit status is available.
@@ -197,10 +198,8 @@ impl Life {
 
     /// Checks that a controller refuses to dual-write here. Returns what is wrong, if anything.
     pub(super) async fn refuses_to_migrate(&self) -> Result<Option<String>, Failure> {
-        let mut command = self.cluster.command("migrate", &["--until", "dual-write", "--unserved-brokers"])?;
-        command.arg("--zookeeper-config").arg(&self.cluster.config);
-        let (status, object) = output(command).await?;
-        Ok((status.code() != Some(3)).then(|| format!("`migrate` was not refused: {status}, {object}")))
+        let (status, object) = output(self.cluster.controller(&["--until", "dual-write"])?).await?;
+        Ok((status.code() != Some(3)).then(|| format!("the controller was not refused: {status}, {object}")))
     }
 }
 

@@ -1,0 +1,267 @@
+//! Turns a controller's file into its options, and reads the certificates and keytabs that the file names.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::net::{IpAddr, ToSocketAddrs as _};
+use std::path::Path;
+
+use broker_service::channel::{BrokerSettings, ChannelSecurity, ControllerSettings};
+use broker_service::kerberos::KerberosService;
+use broker_service::serve::{AdvertisedListener, AmongBrokers, ListenerAmongBrokers};
+use broker_service::settings::{
+    BrokersListener, ListenerSettings, ServingSettings, client_security, kerberos_listeners, listener_files,
+};
+use broker_service::wire::ListenerSecurity;
+use kafka_config::cluster_settings::ClusterSettings;
+use kafka_config::controller_config::{ControllerConfig, PeerProtocol, QuorumConfig, keys};
+use kafka_config::{BrokerConfig, ConfigError, SecurityProtocol, Voters, split_address};
+use metadata_core::image::Endpoint;
+use metadata_core::metadata_version::MetadataVersion;
+use store_kraft::{PeerOptions, PeerSecurity};
+use store_zk::client::config::ZkSettings;
+
+use crate::hand_over::Successor;
+use crate::options::{ControllerOptions, ServeBrokers};
+
+/// The share of ZooKeeper's topics that a full sync may delete by default.
+const DELETED_TOPICS_SHARE: f64 = 0.2;
+
+impl ControllerOptions {
+    /// The options of the controller with this file. Nothing is opened but the files that it names.
+    ///
+    /// # Errors
+    /// The key, and why its value, or the file that it names, can't be used.
+    pub fn from_config(config: &ControllerConfig) -> Result<Self, ConfigError> {
+        let quorum = &config.quorum;
+        let read = |file: &Path| {
+            std::fs::read_to_string(file)
+                .map_err(|error| ConfigError::new(format!("{} can't be read: {error}", file.display())))
+        };
+        let settings = ZkSettings::from_properties(&quorum.properties, &read)?;
+        let brokers = config.listener.as_ref().map(|address| configure_serving(config, address)).transpose()?;
+        Ok(Self {
+            metadata_version: quorum.metadata_version.unwrap_or(MetadataVersion::LATEST_PRODUCTION),
+            inter_broker_protocol: quorum.broker_protocol_version,
+            deletions_share_max: Some(quorum.deleted_topics_share.unwrap_or(DELETED_TOPICS_SHARE)),
+            peers: config.peer_listener.as_ref().map(|address| configure_peers(quorum, address)).transpose()?,
+            successor: brokers.as_ref().map(|_| Successor::of(config)).transpose()?,
+            brokers,
+            serving: ServingSettings::of(&quorum.properties)?,
+            ..Self::new(settings.client.connector()?, settings)
+        })
+    }
+}
+
+fn unusable(reason: impl Display) -> ConfigError {
+    ConfigError::new(reason.to_string())
+}
+
+/// The settings of controllers with this file that the brokers must agree with.
+///
+/// # Errors
+/// As [`ControllerOptions::from_config`].
+pub fn read_shared_settings(quorum: &QuorumConfig) -> Result<ControllerSettings, ConfigError> {
+    let protocol_at = |name: &String| {
+        let listener = BrokersListener::read(&quorum.properties, name).map_err(unusable)?;
+        Ok((name.clone(), listener.protocol.unwrap_or(SecurityProtocol::PLAINTEXT)))
+    };
+    Ok(ControllerSettings {
+        inter_broker_listener: quorum.inter_broker_listener().to_owned(),
+        listeners: quorum.relays.keys().map(protocol_at).collect::<Result<_, ConfigError>>()?,
+        own_listener: quorum.listener_name.clone(),
+        kerberos: kerberos_listeners(&quorum.properties),
+        hosts: quorum.relays.get(quorum.inter_broker_listener()).map(resolve_hosts).unwrap_or_default(),
+        file: BrokerSettings::of(quorum.properties.iter()),
+        broker_file: quorum.broker_file.as_deref().map(read_broker_file).transpose()?.unwrap_or_default(),
+    })
+}
+
+/// How controllers with this file connect to brokers.
+///
+/// # Errors
+/// As [`ControllerOptions::from_config`].
+pub fn read_client_security(quorum: &QuorumConfig) -> Result<ChannelSecurity, ConfigError> {
+    client_security(&quorum.client()).map_err(|why| unusable(format!("among the keys {}*: {why}", keys::CLIENT_PREFIX)))
+}
+
+/// A name that can't be resolved has no addresses, and is then only compared as it is written.
+fn resolve_hosts(voters: &Voters) -> BTreeMap<String, Vec<IpAddr>> {
+    let resolve = |address: (&str, u16)| {
+        let found = address.to_socket_addrs().into_iter().flatten();
+        (address.0.to_owned(), found.map(|it| it.ip().to_canonical()).collect())
+    };
+    voters.0.values().filter_map(|address| split_address(address)).map(resolve).collect()
+}
+
+fn read_broker_file(path: &Path) -> Result<ClusterSettings, ConfigError> {
+    let key = keys::BROKER_FILE;
+    let file = BrokerConfig::read(path)
+        .map_err(|error| unusable(format!("{key}: {error}; after the takeover you can leave it out")))?;
+    // The controllers' own file would always agree with itself.
+    let is_brokers = ["broker.id", "log.dirs", "log.dir"].iter().any(|key| file.get(key).is_some());
+    if !is_brokers || file.get(keys::PROCESS_ROLES) == Some("controller") {
+        return Err(unusable(format!(
+            "{key}: {} is not a broker's file: name a copy of any broker's server.properties",
+            path.display()
+        )));
+    }
+    Ok(ClusterSettings::of_file(file.all()))
+}
+
+fn configure_peers(quorum: &QuorumConfig, address: &str) -> Result<PeerOptions, ConfigError> {
+    let security = match quorum.peer_protocol.clone() {
+        PeerProtocol::Unset | PeerProtocol::Plaintext => Ok(PeerSecurity::Plaintext),
+        #[cfg(feature = "tls")]
+        PeerProtocol::Tls { keystore, truststore } => Ok(PeerSecurity::Tls(store_kraft::PeerTls {
+            authorities: truststore,
+            certificate: keystore.clone(),
+            key: keystore,
+        })),
+        #[cfg(not(feature = "tls"))]
+        PeerProtocol::Tls { .. } => Err("this program was built without the feature \"tls\""),
+    };
+    let mut peers = PeerOptions::new(address.to_owned(), quorum.peers.clone().unwrap_or_default().0);
+    peers.security = security.map_err(|why: &str| unusable(format!("{}: {why}", keys::PEER_KEYSTORE)))?;
+    Ok(peers)
+}
+
+fn configure_serving(config: &ControllerConfig, address: &str) -> Result<ServeBrokers, ConfigError> {
+    let (quorum, name) = (&config.quorum, &config.quorum.listener_name);
+    let voters = quorum.voters.iter().flat_map(|voters| &voters.0);
+    let advertised: BTreeMap<_, _> = voters
+        .filter_map(|(id, address)| {
+            let (host, port) = split_address(address)?;
+            Some((*id, AdvertisedListener { listener: name.clone(), host: host.to_owned(), port }))
+        })
+        .collect();
+    let host = advertised.get(&config.node_id).map_or("", |own| &own.host);
+    let ListenerSettings { users, kerberos, .. } =
+        ListenerSettings::read(&quorum.properties, name).map_err(unusable)?;
+    let security = secure_listener(quorum, name, host, kerberos.as_ref())?;
+    let channel = read_client_security(quorum)?;
+    let relays = quorum.relays.iter().map(|(name, voters)| Ok((name.clone(), configure_relay(config, name, voters)?)));
+    let listeners: BTreeMap<_, _> = relays.collect::<Result<_, ConfigError>>()?;
+    let inter_broker_listener = quorum.inter_broker_listener().to_owned();
+    let among_brokers =
+        AmongBrokers { inter_broker_listener: inter_broker_listener.clone(), listeners, channel: channel.clone() };
+    Ok(ServeBrokers {
+        listen: address.to_owned(),
+        security: users.into_iter().fold(security, ListenerSecurity::with_users),
+        advertised,
+        inter_broker_listener,
+        among_brokers: Some(among_brokers).filter(|it| !it.listeners.is_empty()),
+        agreed: read_shared_settings(quorum)?,
+        channel,
+    })
+}
+
+/// The listener at which this controller stands in for the brokers' listener `name`.
+fn configure_relay(
+    config: &ControllerConfig,
+    name: &str,
+    voters: &Voters,
+) -> Result<ListenerAmongBrokers, ConfigError> {
+    let (quorum, key) = (&config.quorum, keys::relay(name));
+    let BrokersListener { protocol, by_certificate, kerberos, .. } =
+        BrokersListener::read(&quorum.properties, name).map_err(unusable)?;
+    if by_certificate && name != quorum.inter_broker_listener() {
+        return Err(unusable(format!(
+            "{key}: clients authenticate with mTLS there (ssl.client.auth), and a controller can't pass a certificate on to a \
+             broker: remove that line, and restart the first broker right after the takeover"
+        )));
+    }
+    let own = voters.0.get(&config.node_id).and_then(|address| split_address(address));
+    let (host, port) = own.ok_or_else(|| unusable(format!("{key}: it does not name controller {}", config.node_id)))?;
+    let security_protocol = protocol.unwrap_or(SecurityProtocol::PLAINTEXT).number();
+    Ok(ListenerAmongBrokers {
+        endpoint: Endpoint { host: host.to_owned(), port, security_protocol },
+        security: secure_listener(quorum, name, host, kerberos.as_ref())?,
+        by_certificate,
+    })
+}
+
+/// TLS and Kerberos for the listener `name`, which its clients reach at `host`.
+fn secure_listener(
+    quorum: &QuorumConfig,
+    name: &str,
+    host: &str,
+    kerberos: Option<&KerberosService>,
+) -> Result<ListenerSecurity, ConfigError> {
+    let mut security = ListenerSecurity::default();
+    if let Some(service) = kerberos {
+        let key = format!("listener.name.{}.gssapi.sasl.jaas.config", name.to_lowercase());
+        if !service.is_at(host) {
+            return Err(unusable(format!(
+                "{key}: clients would come with a ticket for {}/{host}, but its principal is {}: name this host's principal and keytab",
+                service.name(),
+                service.login.principal
+            )));
+        }
+        security =
+            security.with_kerberos(service).map_err(|why| unusable(format!("{key}: {why}: see docs/kerberos.md")))?;
+    }
+    match listener_files(&quorum.properties, name).map_err(unusable)? {
+        Some(files) => {
+            security.with_tls(&files).map_err(|error| unusable(format!("the certificates of listener {name}: {error}")))
+        }
+        None => Ok(security),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_config::Properties;
+
+    use super::*;
+
+    const FILE: &str = "process.roles=controller\nnode.id=1\nlog.dirs=/d\nzookeeper.connect=z:1\nlisteners=CONTROLLER://:3\n\
+        controller.quorum.voters=1@a:3,2@[::1]:3\nzk2kraft.quorum.voters=1@a:9,2@b:9\ninter.broker.listener.name=inside\n\
+        zk2kraft.relay.inside=1@localhost:1,2@localhost:2\n";
+
+    fn serve(more: &str) -> Result<ServeBrokers, ConfigError> {
+        let config = ControllerConfig::of(Properties::parse(&[FILE, more].concat()).unwrap()).unwrap();
+        Ok(ControllerOptions::from_config(&config)?.brokers.unwrap())
+    }
+
+    #[test]
+    fn a_controller_is_found_at_each_listener_that_its_file_names() {
+        let brokers =
+            serve("zk2kraft.relay.outside=1@a:4,2@b:4\nlistener.security.protocol.map=OUTSIDE:SASL_PLAINTEXT").unwrap();
+        let at = |host: &str, port, security_protocol| Endpoint { host: host.into(), port, security_protocol };
+        let expected = [("INSIDE".to_owned(), at("localhost", 1, 0)), ("OUTSIDE".to_owned(), at("a", 4, 2))];
+        assert_eq!(brokers.among_brokers.unwrap().endpoints(), expected.into());
+        assert_eq!(brokers.advertised.values().map(|it| it.host.as_str()).collect::<Vec<_>>(), ["a", "::1"]);
+        assert!(brokers.agreed.hosts["localhost"].iter().any(IpAddr::is_loopback));
+        assert!(serve("zk2kraft.relay.inside=").unwrap().among_brokers.is_none());
+    }
+
+    #[test]
+    fn a_listener_that_could_not_serve_its_clients_is_refused() {
+        let map = |entry: &str, more: &str| format!("listener.security.protocol.map={entry}\n{more}");
+        let keytab = "listener.name.inside.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required \
+                      useKeyTab=true storeKey=true keyTab=\"/k\" principal=\"kafka/b@A.COM\";";
+        let absent = if cfg!(feature = "tls") { "/not/there.pem" } else { "feature \"tls\"" };
+        for (lines, expected) in [
+            (map("INSIDE:SASL_PLAINTEXT", keytab), "ticket for kafka/localhost"),
+            (map("INSIDE:SSL", ""), "listener INSIDE is SSL, but ssl.keystore.location is missing"),
+            (map("CONTROLLER:SSL", "ssl.keystore.type=PEM\nssl.keystore.location=/not/there.pem"), absent),
+            (
+                map("X:SSL", "ssl.client.auth=required\nzk2kraft.relay.x=1@a:4,2@b:4"),
+                "zk2kraft.relay.x: clients authenticate",
+            ),
+            (map("", "zk2kraft.client.sasl.mechanism=PLAIN"), "zk2kraft.client.*: sasl.jaas.config is missing"),
+        ] {
+            let error = serve(&lines).unwrap_err().to_string();
+            assert!(error.contains(expected), "{lines}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_controllers_file_does_not_pass_for_a_brokers() {
+        for (text, is_taken) in [("", false), ("log.dirs=/d", true), (FILE, false)] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, format!("super.users=User:admin\n{text}")).unwrap();
+            assert_eq!(read_broker_file(file.path()).is_ok_and(|it| it.has_hidden()), is_taken, "{text}");
+        }
+    }
+}

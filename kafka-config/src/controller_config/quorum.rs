@@ -1,0 +1,218 @@
+//! The part of a controller's file that is the same for all controllers.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use metadata_core::metadata_version::MetadataVersion;
+
+use super::{invalid, keys, parse};
+use crate::cluster_settings::ACCEPT_PREFIX;
+use crate::{ConfigError, Properties, SecurityProtocol, Voters, resolve, split_address};
+
+/// The usual name of the controllers' own listener.
+const USUAL_LISTENER_NAME: &str = "CONTROLLER";
+
+/// How the controllers connect to each other.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum PeerProtocol {
+    /// Without TLS, because the file says nothing about it.
+    #[default]
+    Unset,
+    /// Without TLS, on purpose.
+    Plaintext,
+    /// With TLS, and certificates on both sides.
+    Tls {
+        /// A PEM file with this controller's key and certificate.
+        keystore: PathBuf,
+        /// A PEM file with the authorities that signed all controllers' certificates.
+        truststore: PathBuf,
+    },
+}
+
+/// The settings that all controllers of a quorum share.
+#[derive(Debug, Clone)]
+pub struct QuorumConfig {
+    /// The whole file as it is written, for Kafka's controller, which follows the references to config providers itself.
+    pub written: Properties,
+    /// The whole file, with those references followed.
+    pub properties: Properties,
+    /// The name of the controllers' own listener, in upper case.
+    pub listener_name: String,
+    /// Their addresses at that listener.
+    pub voters: Option<Voters>,
+    /// The listener between brokers, in upper case; `None` if the file does not name it.
+    pub named_inter_broker_listener: Option<String>,
+    /// Their addresses in place of the brokers' listeners, by name in upper case. It has the listener between brokers, or is empty,
+    /// and then the brokers need migration settings.
+    pub relays: BTreeMap<String, Voters>,
+    /// Their addresses for each other.
+    pub peers: Option<Voters>,
+    /// How those connections are secured.
+    pub peer_protocol: PeerProtocol,
+    /// The metadata version of a new log; `None` for the newest with which a migration can begin.
+    pub metadata_version: Option<MetadataVersion>,
+    /// The brokers' `inter.broker.protocol.version`, which ZooKeeper does not know.
+    pub broker_protocol_version: Option<MetadataVersion>,
+    /// The share of ZooKeeper's topics that a full sync may delete, from 0 to 1; `None` for the default.
+    pub deleted_topics_share: Option<f64>,
+    /// A copy of any broker's file, for the settings that running brokers hide.
+    pub broker_file: Option<PathBuf>,
+}
+
+impl Default for QuorumConfig {
+    /// That of an empty file.
+    fn default() -> Self {
+        Self {
+            written: Properties::new(),
+            properties: Properties::new(),
+            listener_name: USUAL_LISTENER_NAME.to_owned(),
+            voters: None,
+            named_inter_broker_listener: None,
+            relays: BTreeMap::new(),
+            peers: None,
+            peer_protocol: PeerProtocol::Unset,
+            metadata_version: None,
+            broker_protocol_version: None,
+            deleted_topics_share: None,
+            broker_file: None,
+        }
+    }
+}
+
+impl QuorumConfig {
+    /// Interprets the settings of a file, which may be one controller's or have only what they share.
+    ///
+    /// # Errors
+    /// A key begins with `zk2kraft.` and does not exist, or has a value that can't be used: the key, and what to write.
+    pub fn of(written: Properties) -> Result<Self, ConfigError> {
+        let properties = resolve(&written, |name| std::env::var(name).ok()).properties;
+        refuse_unknown_keys(&properties)?;
+        let upper_case = |key| Ok::<_, ConfigError>(properties.known(key)?.map(str::to_uppercase));
+        let names = upper_case(keys::LISTENER_NAMES)?;
+        let first_name = names.as_deref().and_then(|names| names.split(',').next());
+        let config = Self {
+            listener_name: first_name.unwrap_or(USUAL_LISTENER_NAME).trim().to_owned(),
+            voters: parse(&properties, keys::VOTERS, str::parse)?,
+            named_inter_broker_listener: upper_case(keys::INTER_BROKER_LISTENER)?
+                .or(upper_case(keys::INTER_BROKER_PROTOCOL)?),
+            relays: read_relays(&properties)?,
+            peers: parse(&properties, keys::PEER_VOTERS, str::parse)?,
+            peer_protocol: read_peer_protocol(&properties)?,
+            metadata_version: parse(&properties, keys::METADATA_VERSION, parse_first_version)?,
+            broker_protocol_version: parse(&properties, keys::BROKER_PROTOCOL_VERSION, str::parse)?,
+            deleted_topics_share: parse(&properties, keys::DELETED_TOPICS_SHARE, parse_share)?,
+            broker_file: properties.known(keys::BROKER_FILE)?.map(PathBuf::from),
+            written,
+            properties,
+        };
+        let between = config.inter_broker_listener();
+        if let Some(other) = config.relays.keys().next().filter(|_| !config.relays.contains_key(between)) {
+            let why = format!(
+                "brokers look for their controller at {between}: set {} too, or name their listener in {}",
+                keys::relay(between),
+                keys::INTER_BROKER_LISTENER
+            );
+            return Err(invalid(&keys::relay(other), why));
+        }
+        config.check_addresses()?;
+        Ok(config)
+    }
+
+    /// The listener between brokers, in upper case, with Kafka's default.
+    pub fn inter_broker_listener(&self) -> &str {
+        self.named_inter_broker_listener.as_deref().unwrap_or(SecurityProtocol::PLAINTEXT.name())
+    }
+
+    /// The settings of the Kafka client with which controllers connect to brokers, without their prefix.
+    pub fn client(&self) -> Properties {
+        let settings =
+            self.properties.iter().filter_map(|(key, value)| Some((key.strip_prefix(keys::CLIENT_PREFIX)?, value)));
+        settings.fold(Properties::new(), |client, (key, value)| client.with(key, value))
+    }
+
+    /// The lists of addresses that brokers connect to, each with its key.
+    pub(super) fn lists_for_brokers(&self) -> impl Iterator<Item = (String, &Voters)> {
+        let own = self.voters.iter().map(|voters| (keys::VOTERS.to_owned(), voters));
+        own.chain(self.relays.iter().map(|(listener, voters)| (keys::relay(listener), voters)))
+    }
+
+    /// Refuses addresses that one can listen at, but not connect to.
+    pub(super) fn check_addresses(&self) -> Result<(), ConfigError> {
+        let is_unspecified = |address: &str| {
+            split_address(address).is_some_and(|(host, _)| host.parse().is_ok_and(|it: IpAddr| it.is_unspecified()))
+        };
+        for (key, voters) in self.lists_for_brokers() {
+            if let Some((id, address)) = voters.0.iter().find(|(_, address)| is_unspecified(address)) {
+                let why = format!(
+                    "{address} stands for all interfaces, so brokers can't connect to it: write {id}@HOST:PORT"
+                );
+                return Err(invalid(&key, why));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Kafka ignores a key that it does not know. One of ours that is mistyped could leave a port without TLS.
+fn refuse_unknown_keys(properties: &Properties) -> Result<(), ConfigError> {
+    let is_known = |key: &str| {
+        keys::OURS.contains(&key)
+            || [keys::RELAY_PREFIX, keys::CLIENT_PREFIX, ACCEPT_PREFIX].iter().any(|it| key.starts_with(it))
+    };
+    match properties.keys().find(|key| key.starts_with(keys::OUR_PREFIX) && !is_known(key)) {
+        Some(key) => Err(invalid(key, "there is no such setting: see docs/cli/controller.md")),
+        None => Ok(()),
+    }
+}
+
+fn read_relays(properties: &Properties) -> Result<BTreeMap<String, Voters>, ConfigError> {
+    let mut relays = BTreeMap::new();
+    for (key, listener) in properties.keys().filter_map(|key| Some((key, key.strip_prefix(keys::RELAY_PREFIX)?))) {
+        let Some(voters) = parse(properties, key, str::parse)? else { continue };
+        if relays.insert(listener.to_uppercase(), voters).is_some() {
+            return Err(invalid(
+                key,
+                "another key names the same listener, in upper or lower case: remove one of them",
+            ));
+        }
+    }
+    Ok(relays)
+}
+
+fn read_peer_protocol(properties: &Properties) -> Result<PeerProtocol, ConfigError> {
+    let protocol = parse(properties, keys::PEER_PROTOCOL, str::parse::<SecurityProtocol>)?.map(SecurityProtocol::name);
+    match (protocol, properties.known(keys::PEER_KEYSTORE)?, properties.known(keys::PEER_TRUSTSTORE)?) {
+        (None, None, None) => Ok(PeerProtocol::Unset),
+        (Some("PLAINTEXT"), None, None) => Ok(PeerProtocol::Plaintext),
+        (None | Some("SSL"), Some(keystore), Some(truststore)) => {
+            Ok(PeerProtocol::Tls { keystore: keystore.into(), truststore: truststore.into() })
+        }
+        _ => Err(invalid(
+            keys::PEER_PROTOCOL,
+            format!(
+                "it is SSL, with both {} and {}, or PLAINTEXT, with neither",
+                keys::PEER_KEYSTORE,
+                keys::PEER_TRUSTSTORE
+            ),
+        )),
+    }
+}
+
+fn parse_first_version(text: &str) -> Result<MetadataVersion, String> {
+    let version: MetadataVersion = text.parse().map_err(|error| format!("{error}"))?;
+    if !version.supports_zk_migration_start() {
+        return Err(format!("a migration needs metadata transactions: choose {} or newer", MetadataVersion::V3_6_IV1));
+    }
+    if !version.is_production() {
+        let latest = MetadataVersion::LATEST_PRODUCTION;
+        return Err(format!(
+            "Kafka 4 can't migrate, and its metadata versions are not for 3.9: choose {latest} or older"
+        ));
+    }
+    Ok(version)
+}
+
+fn parse_share(text: &str) -> Result<f64, &'static str> {
+    text.parse().ok().filter(|share| (0.0..=1.0).contains(share)).ok_or("a share is a number from 0 to 1")
+}
