@@ -5,13 +5,14 @@ use std::fmt::Display;
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::Path;
 
-use broker_service::channel::{BrokerSettings, ChannelSecurity, ControllerSettings};
+use broker_service::channel::{BrokerSettings, ChannelSecurity};
 use broker_service::kerberos::KerberosService;
 use broker_service::serve::{AdvertisedListener, AmongBrokers, ListenerAmongBrokers};
 use broker_service::settings::{
     BrokersListener, ListenerSettings, ServingSettings, client_security, kerberos_listeners, listener_files,
 };
 use broker_service::wire::ListenerSecurity;
+use checks::{ControllerFacts, Procedure};
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::controller_config::{ControllerConfig, PeerProtocol, QuorumConfig, keys};
 use kafka_config::{BrokerConfig, ConfigError, SecurityProtocol, Voters, split_address};
@@ -20,7 +21,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::{PeerOptions, PeerSecurity};
 use store_zk::client::config::ZkSettings;
 
-use crate::hand_over::Successor;
+use crate::hand_over::{OwnPrincipal, Successor, find_own_principal};
 use crate::options::{ControllerOptions, ServeBrokers};
 
 /// The share of ZooKeeper's topics that a full sync may delete by default.
@@ -56,24 +57,62 @@ fn unusable(reason: impl Display) -> ConfigError {
     ConfigError::new(reason.to_string())
 }
 
-/// The settings of controllers with this file that the brokers must agree with.
+/// What a file says about all controllers, for the rules. Without relays it is taken to be unfinished, and meant for one restart.
 ///
 /// # Errors
 /// As [`ControllerOptions::from_config`].
-pub fn read_shared_settings(quorum: &QuorumConfig) -> Result<ControllerSettings, ConfigError> {
+pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, ConfigError> {
     let protocol_at = |name: &String| {
         let listener = BrokersListener::read(&quorum.properties, name).map_err(unusable)?;
         Ok((name.clone(), listener.protocol.unwrap_or(SecurityProtocol::PLAINTEXT)))
     };
-    Ok(ControllerSettings {
-        inter_broker_listener: quorum.inter_broker_listener().to_owned(),
-        listeners: quorum.relays.keys().map(protocol_at).collect::<Result<_, ConfigError>>()?,
+    let serving = ServingSettings::of(&quorum.properties)?;
+    let is_unprotected = quorum.peer_protocol == PeerProtocol::Unset;
+    let peers = || quorum.peers.iter().flat_map(|peers| &peers.0);
+    let is_chosen = quorum.named_inter_broker_listener.is_some() || !quorum.relays.is_empty();
+    let (principal, unchecked) = match find_own_principal(quorum)? {
+        OwnPrincipal::Known(principal) => (Some(Ok(principal)), None),
+        OwnPrincipal::Missing(why) => (Some(Err(why)), None),
+        OwnPrincipal::Unreadable(why) => {
+            (None, Some((format!("the controllers' user at listener {}", quorum.listener_name), why)))
+        }
+    };
+    Ok(ControllerFacts {
+        ids: peers().chain(quorum.voters.iter().flat_map(|voters| &voters.0)).map(|(id, _)| *id).collect(),
+        procedure: Procedure::OneRestart,
+        metadata_version: quorum.metadata_version.unwrap_or(MetadataVersion::LATEST_PRODUCTION),
+        inter_broker_listener: is_chosen.then(|| quorum.inter_broker_listener().to_owned()),
+        relays: quorum.relays.keys().map(protocol_at).collect::<Result<_, ConfigError>>()?,
         own_listener: quorum.listener_name.clone(),
         kerberos: kerberos_listeners(&quorum.properties),
+        refused_keytabs: BTreeMap::new(),
         hosts: quorum.relays.get(quorum.inter_broker_listener()).map(resolve_hosts).unwrap_or_default(),
+        unprotected_peer_addresses: peers().filter(|_| is_unprotected).map(|(_, address)| address.clone()).collect(),
         file: BrokerSettings::of(quorum.properties.iter()),
         broker_file: quorum.broker_file.as_deref().map(read_broker_file).transpose()?.unwrap_or_default(),
+        authorizer: serving.admin.authorizer,
+        names_authorizer: serving.names_authorizer,
+        principal,
+        unchecked: unchecked.into_iter().collect(),
     })
+}
+
+/// The same for the file of one controller, which is complete.
+///
+/// # Errors
+/// As [`ControllerOptions::from_config`].
+pub fn describe_controller(config: &ControllerConfig) -> Result<ControllerFacts, ConfigError> {
+    let mut facts = describe_controllers(&config.quorum)?;
+    facts.ids.insert(config.node_id);
+    facts
+        .unprotected_peer_addresses
+        .extend(config.peer_listener.clone().filter(|_| config.quorum.peer_protocol == PeerProtocol::Unset));
+    facts.procedure = match (&config.listener, facts.relays.is_empty()) {
+        (None, _) => Procedure::Unserved { is_accepted: false },
+        (Some(_), true) => Procedure::MigrationMode,
+        (Some(_), false) => Procedure::OneRestart,
+    };
+    Ok(facts)
 }
 
 /// How controllers with this file connect to brokers.
@@ -150,7 +189,7 @@ fn configure_serving(config: &ControllerConfig, address: &str) -> Result<ServeBr
         advertised,
         inter_broker_listener,
         among_brokers: Some(among_brokers).filter(|it| !it.listeners.is_empty()),
-        agreed: read_shared_settings(quorum)?,
+        facts: describe_controller(config)?,
         channel,
     })
 }
@@ -231,7 +270,7 @@ mod tests {
         let expected = [("INSIDE".to_owned(), at("localhost", 1, 0)), ("OUTSIDE".to_owned(), at("a", 4, 2))];
         assert_eq!(brokers.among_brokers.unwrap().endpoints(), expected.into());
         assert_eq!(brokers.advertised.values().map(|it| it.host.as_str()).collect::<Vec<_>>(), ["a", "::1"]);
-        assert!(brokers.agreed.hosts["localhost"].iter().any(IpAddr::is_loopback));
+        assert!(brokers.facts.hosts["localhost"].iter().any(IpAddr::is_loopback));
         assert!(serve("zk2kraft.relay.inside=").unwrap().among_brokers.is_none());
     }
 

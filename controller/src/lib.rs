@@ -10,7 +10,7 @@
 //! - [`roll`] finds which broker may be restarted into KRaft mode;
 //! - [`hand_over`] hands a cluster over to Apache Kafka's own controllers;
 //! - [`LogOnDisk`] reads the directory while no process holds it;
-//! - [`failure`] is how all of it reports what went wrong, and [`finding`] what would go wrong;
+//! - [`failure`] is how all of it reports what went wrong;
 //! - [`words`] is wording that reports share.
 
 mod assigned;
@@ -24,7 +24,6 @@ pub mod control;
 mod directory;
 mod end_conditions;
 pub mod failure;
-pub mod finding;
 pub mod hand_over;
 mod interceptor;
 pub mod monitoring;
@@ -41,11 +40,11 @@ mod settings;
 mod takeover;
 pub mod words;
 
-pub use self::before::fit;
-pub use self::before::look::{Seen, blockers, look_first, look_if_reachable};
+pub use self::before::look::{ClusterSummary, look_first, look_if_reachable};
 pub use self::before::secret::secret_of;
+pub use self::before::start::{gather_start_facts, refuse_start};
 pub use self::compare::{Compared, Showing, compare};
-pub use self::configure::{read_client_security, read_shared_settings};
+pub use self::configure::{describe_controller, describe_controllers, read_client_security};
 pub use self::directory::at_rest::LogAtRest;
 pub use self::directory::data_dir::{DataDir, DirectoryHold, create_private_dir, not_running, who_holds};
 pub use self::directory::fresh::{fresh_bytes, fresh_uuid};
@@ -72,6 +71,5 @@ pub use self::rollback::another_try::set_aside;
 pub use self::rollback::report::{RollbackReport, RollbackStep};
 pub use self::rollback::seal::{ROLLBACK_FILE, Seal};
 pub use self::rollback::{Ending, RollbackOrder, nothing_to_roll_back, rollback_for_others, rollback_on_disk, sealed};
-pub use self::settings::setting_findings;
 pub use self::takeover::GoOrder;
 pub use self::takeover::go::GoReport;

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use broker_service::channel::{ChannelSecurity, ControllerSettings};
+use broker_service::channel::ChannelSecurity;
 use broker_service::serve::{Advertised, AmongBrokers};
 use broker_service::settings::ServingSettings;
 use broker_service::wire::ListenerSecurity;
+use checks::ControllerFacts;
 use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use store_kraft::{KraftLogOptions, PeerOptions};
@@ -79,7 +80,7 @@ impl ControllerOptions {
             metadata_versions: MetadataVersionRange::production(),
             zookeeper_fingerprint: Some(self.settings.fingerprint()),
             zookeeper_reachable: None,
-            settings: self.brokers.as_ref().map(|brokers| brokers.agreed.file.cluster.summary()).unwrap_or_default(),
+            settings: self.brokers.as_ref().map(|brokers| brokers.facts.file.cluster.summary()).unwrap_or_default(),
         }
     }
 
@@ -107,6 +108,6 @@ pub struct ServeBrokers {
     pub channel: ChannelSecurity,
     /// Where brokers without migration settings find this controller, if they are to be taken over.
     pub among_brokers: Option<AmongBrokers>,
-    /// Settings of this controller that must match the brokers' before a takeover.
-    pub agreed: ControllerSettings,
+    /// What the rules of the crate `checks` need to know of the controllers.
+    pub facts: ControllerFacts,
 }

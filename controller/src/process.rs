@@ -33,10 +33,10 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 use crate::assigned::Assigned;
-use crate::before::access::check_access;
+use crate::before::access_lists::EveryList;
 use crate::before::claim::CheckedFirst;
-use crate::before::fit::{EveryList, check_fit};
 use crate::before::secret::{SecretCheck, SecretOwed, check_secret, secret_of};
+use crate::before::start::{gather_start_facts, refuse_start};
 use crate::change::Change;
 use crate::changes::{self, Rules};
 use crate::compare::{Compared, Showing, compare, context, estimate};
@@ -252,14 +252,10 @@ impl Controller {
         let checked = async {
             let image = log.image();
             let looked = check_secret(&image, secret.as_ref(), connector.as_ref()).await?;
-            if let Some(brokers) = &brokers {
-                check_fit(&image, &connector, &settings, &brokers.agreed).await?;
-            }
-            if brokers.is_some() && !answering.says_who_judges {
-                check_access(&image, connector.as_ref()).await?;
-            }
-            if let Some(settings_check) = &settings_check {
-                settings_check.check_at_start(&image).await?;
+            if let (Some(brokers), Some(settings_check)) = (&brokers, &settings_check) {
+                let mut facts = gather_start_facts(&image, &connector, &settings, &brokers.facts).await?;
+                settings_check.add_answers_at_start(&mut facts, &image).await;
+                refuse_start(&facts, &image, &settings)?;
             }
             Ok::<_, Failure>(looked)
         };
@@ -287,8 +283,8 @@ impl Controller {
         };
         let store = Arc::new(ZkStore::new(Arc::clone(&connector), store_options.clone()));
         let measured = Arc::new(Measured::new(Arc::clone(&store)));
-        let channel = brokers.as_ref().map(|brokers| {
-            let channel = TcpBrokerChannel::new(brokers.channel.clone()).of_controllers(brokers.agreed.clone());
+        let channel = brokers.as_ref().zip(settings_check.clone()).map(|(brokers, rules)| {
+            let channel = TcpBrokerChannel::new(brokers.channel.clone()).with_settings_rules(rules);
             channel.at(metadata_version).with_topics_of(Arc::<ZkStore>::clone(&store))
         });
         let deliveries = channel.as_ref().map(TcpBrokerChannel::deliveries).unwrap_or_default();

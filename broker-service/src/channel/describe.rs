@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::ask::ask_broker;
 use super::link::Link;
 use super::security::ChannelSecurity;
-use super::settings::{BrokerSettings, Objection, Unfit};
+use super::settings::BrokerSettings;
 use super::trouble::Trouble;
 use crate::convert::text;
 use crate::error::KafkaError;
@@ -45,20 +45,16 @@ fn request(id: NodeId) -> DescribeConfigsRequest {
 ///
 /// # Errors
 /// The broker does not return them.
-fn described(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, Objection> {
-    let undescribed = |cause: String| {
-        let remedy = "allow their user DescribeConfigs on the cluster with kafka-acls.sh, or name it in the brokers' super.users";
-        Objection { unfit: Unfit::Undescribed, cause, remedy: remedy.to_owned() }
-    };
+fn described(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, String> {
     if let Some(refused) = results.iter().map(|result| result.error_code).find(|code| *code != 0) {
         let name = KafkaError::of_code(refused).map_or_else(|| format!("error {refused}"), |error| error.to_string());
-        return Err(undescribed(format!("the controllers may not read the settings ({name})")));
+        return Err(format!("the controllers may not read the settings ({name})"));
     }
     let configs = results.iter().flat_map(|result| &result.configs);
     let mut settings =
         BrokerSettings::of(configs.clone().filter_map(|config| Some((&config.name[..], config.value.as_deref()?))));
     if settings == BrokerSettings::default() {
-        return Err(undescribed("the controllers may not read any of the settings".to_owned()));
+        return Err("the controllers may not read any of the settings".to_owned());
     }
     let reported = configs.flat_map(|config| {
         let synonyms = config.synonyms.iter().map(|synonym| (&synonym.name, &synonym.value, synonym.source));
@@ -81,11 +77,13 @@ fn origin(source: i8) -> Option<Origin> {
     }
 }
 
-/// Sends the request over an existing connection. A denied response does not mean that the controller was refused: it
-/// has authenticated, so retrying soon can't lock its account.
-pub(super) async fn settings_of(link: &mut Link, own: NodeId, id: NodeId) -> Result<BrokerSettings, Trouble> {
-    let answer = link.ask(&request(id), VERSION, own).await?;
-    described(&answer.results).map_err(|objection| Trouble::Passing(objection.to_string()))
+/// Sends the request over an existing connection. The inner result is as that of [`describe_broker`].
+pub(super) async fn settings_of(
+    link: &mut Link,
+    own: NodeId,
+    id: NodeId,
+) -> Result<Result<BrokerSettings, String>, Trouble> {
+    Ok(described(&link.ask(&request(id), VERSION, own).await?.results))
 }
 
 /// The effective value of one setting; `None` if the broker does not return it.
@@ -128,7 +126,7 @@ pub async fn describe_broker(
     address: &BrokerListener,
     id: NodeId,
     security: &ChannelSecurity,
-) -> Result<Result<BrokerSettings, Objection>, String> {
+) -> Result<Result<BrokerSettings, String>, String> {
     let nowhere = || format!("it has no address at {address}");
     let port = u16::try_from(address.port).map_err(|_| nowhere())?;
     let host = address.host.clone().ok_or_else(nowhere)?;
@@ -145,7 +143,7 @@ pub async fn describe_broker_at(
     endpoint: &Endpoint,
     id: NodeId,
     security: &ChannelSecurity,
-) -> Result<Result<BrokerSettings, Objection>, String> {
+) -> Result<Result<BrokerSettings, String>, String> {
     Ok(described(&asked(endpoint, security, &request(id)).await?))
 }
 
@@ -215,7 +213,7 @@ mod tests {
         let known = DescribeConfigsResult::default().with_configs(vec![secret, config]);
         assert_eq!(described(&[known]), Ok(BrokerSettings::of([("control.plane.listener.name", "CTL")])));
         let denied = DescribeConfigsResult::default().with_error_code(KafkaError::ClusterAuthorizationFailed.code());
-        assert!(described(&[denied]).unwrap_err().remedy.contains("DescribeConfigs"));
+        assert!(described(&[denied]).unwrap_err().contains("may not read"));
         assert!(described(&[DescribeConfigsResult::default()]).is_err());
     }
 }

@@ -59,13 +59,12 @@ pub use self::end_offsets::{PartitionName, read_end_offsets};
 pub use self::followers::{Followable, ask_if_followable};
 pub use self::offline_replicas::OfflineReplicas;
 use self::probe::Probes;
+pub use self::probe::SettingsRules;
 use self::queue::Queue;
 pub(crate) use self::sasl::owner_of_token;
 pub use self::sasl::{OAUTHBEARER, OAuthLogin, SaslCredentials, SaslMechanism, TokenProvider, TokenSource};
 pub use self::security::{BrokerFiles, ChannelSecurity, IdentityFiles};
-pub use self::settings::{
-    BrokerSettings, ControllerSettings, KNOWN_AUTHORIZERS, Objection, Unfit, contradicted, objections,
-};
+pub use self::settings::{BrokerSettings, KNOWN_AUTHORIZERS, key_at, keys};
 use self::trouble::Troubles;
 pub(crate) use self::trouble::{Pauses, Trouble};
 

@@ -18,7 +18,7 @@ use super::describe::settings_of;
 use super::followers::can_follow;
 use super::link::Link;
 use super::security::ChannelSecurity;
-use super::settings::{ControllerSettings, reasons_against};
+use super::settings::BrokerSettings;
 use super::topic_ids::TopicIds;
 use super::trouble::{Pauses, Trouble, Troubles};
 
@@ -28,20 +28,25 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
 /// For how long a successful probe counts.
 const GOOD_FOR: Duration = Duration::from_secs(30);
 
+/// Decides whether a broker can be taken over with the settings that it has. The crate `controller` has ours.
+pub trait SettingsRules: std::fmt::Debug + Send + Sync {
+    /// The reasons against this broker, each on one line and without a semicolon. `settings` is an error if it has refused to show them.
+    fn find_objections(&self, broker: &Receiver, settings: Result<BrokerSettings, String>) -> Vec<String>;
+}
+
 /// The results of the probes so far.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
     tried: Mutex<BTreeMap<NodeId, Probed>>,
-    /// The settings that brokers must agree with.
-    controllers: Arc<ControllerSettings>,
+    rules: Option<Arc<dyn SettingsRules>>,
 }
 
 impl TcpBrokerChannel {
-    /// The same, for controllers with these settings: a probe then also reports brokers that these controllers can't
-    /// take over ([`objections`](super::objections)), or whose settings they don't share.
+    /// The same, with the rules by which a probe judges a broker's settings. Without them no broker passes, because some settings
+    /// would cost messages.
     #[must_use]
-    pub fn of_controllers(mut self, settings: ControllerSettings) -> Self {
-        self.probes.controllers = Arc::new(settings);
+    pub fn with_settings_rules(mut self, rules: Arc<dyn SettingsRules>) -> Self {
+        self.probes.rules = Some(rules);
         self
     }
 }
@@ -70,12 +75,8 @@ impl Probes {
     ) -> BTreeMap<NodeId, ProbeResult> {
         let mut asking = JoinSet::new();
         for receiver in receivers.iter().filter(|receiver| self.is_due(receiver)).cloned() {
-            let with = With {
-                security: Arc::clone(security),
-                metadata,
-                ids: Arc::clone(ids),
-                controllers: Arc::clone(&self.controllers),
-            };
+            let with =
+                With { security: Arc::clone(security), metadata, ids: Arc::clone(ids), rules: self.rules.clone() };
             asking.spawn(async move {
                 let outcome = match reach(&receiver, &with.security, own).await {
                     Ok(mut link) => Outcome::Asked(ask(&mut link, &receiver, &with, own).await.map(|()| link)),
@@ -154,7 +155,7 @@ struct With {
     security: Arc<ChannelSecurity>,
     metadata: Option<MetadataVersion>,
     ids: Arc<TopicIds>,
-    controllers: Arc<ControllerSettings>,
+    rules: Option<Arc<dyn SettingsRules>>,
 }
 
 /// Connects, and finds out whether the broker takes requests from this controller. The epoch is outdated for every broker.
@@ -169,12 +170,13 @@ async fn reach(receiver: &Receiver, security: &ChannelSecurity, own: NodeId) -> 
 async fn ask(
     link: &mut Link,
     receiver: &Receiver,
-    With { metadata, ids, controllers, .. }: &With,
+    With { metadata, ids, rules, .. }: &With,
     own: NodeId,
 ) -> Result<(), Trouble> {
     ids.agree(link, own, receiver.id).await?;
     let in_migration_mode = receiver.mode != ControllerMode::ZooKeeper;
-    let reasons = reasons_against(&settings_of(link, own, receiver.id).await?, controllers, in_migration_mode);
+    let rules = rules.as_ref().ok_or_else(|| "this controller has no rules for the settings of brokers".to_owned())?;
+    let reasons = rules.find_objections(receiver, settings_of(link, own, receiver.id).await?);
     if !reasons.is_empty() {
         // It has accepted the controller, and may be restarted with other settings at any moment.
         return Err(Trouble::Passing(reasons.join(", and ")));
@@ -201,6 +203,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::channel::keys::PROTOCOL_VERSION;
     use crate::convert::text;
 
     /// A broker that accepts StopReplica, and responds to DescribeConfigs like this.
@@ -243,25 +246,32 @@ mod tests {
         assert!(matches!(results[&NodeId(1)], ProbeResult::Unreachable(_)), "{results:?}");
     }
 
+    #[derive(Debug)]
+    struct OnlyVersion(&'static str);
+
+    impl SettingsRules for OnlyVersion {
+        fn find_objections(&self, _: &Receiver, settings: Result<BrokerSettings, String>) -> Vec<String> {
+            let version =
+                settings.map(|it| it.get(PROTOCOL_VERSION).unwrap().to_owned()).unwrap_or_else(|denial| denial);
+            Some(version).filter(|it| it != self.0).into_iter().collect()
+        }
+    }
+
     #[tokio::test]
-    async fn a_broker_that_would_be_harmed_is_refused_before_the_claim() {
+    async fn a_broker_passes_only_if_there_are_rules_and_they_have_nothing_against_it() {
         let with = |version: &str| {
-            let version = DescribeConfigsResourceResult::default()
-                .with_name(text("inter.broker.protocol.version"))
-                .with_value(Some(text(version)));
-            DescribeConfigsResult::default().with_configs(vec![version])
+            let setting = DescribeConfigsResourceResult::default().with_name(text(PROTOCOL_VERSION));
+            DescribeConfigsResult::default().with_configs(vec![setting.with_value(Some(text(version)))])
         };
-        let mut without_deletions = with("3.9-IV0");
-        let setting = DescribeConfigsResourceResult::default().with_name(text("delete.topic.enable"));
-        without_deletions.configs.push(setting.with_value(Some(text("false"))).with_config_source(4));
-        for (described, why) in [
-            (with("3.9-IV0"), None),
-            (without_deletions, Some("add `delete.topic.enable=false`")),
-            (with("2.8-IV1"), Some("inter.broker.protocol.version is 2.8-IV1")),
-            (DescribeConfigsResult::default().with_error_code(31), Some("DescribeConfigs")),
+        for (described, has_rules, why) in [
+            (with("3.9-IV0"), true, None),
+            (with("3.9-IV0"), false, Some("no rules")),
+            (with("2.8-IV1"), true, Some("2.8-IV1")),
+            (DescribeConfigsResult::default().with_error_code(31), true, Some("may not read")),
         ] {
+            let channel = TcpBrokerChannel::new(ChannelSecurity::default());
             let channel =
-                TcpBrokerChannel::new(ChannelSecurity::default()).of_controllers(ControllerSettings::default());
+                if has_rules { channel.with_settings_rules(Arc::new(OnlyVersion("3.9-IV0"))) } else { channel };
             let results = channel.probe(&[broker(described).await], NodeId(3000)).await;
             match (&results[&NodeId(1)], why) {
                 (ProbeResult::Passed, None) => {}

@@ -277,7 +277,7 @@ async fn a_probe_tells_who_does_not_take_what_it_will_be_sent_and_asks_nobody_to
     const NOT_ALLOWED: i16 = 31;
     for (code, trouble) in [(STALE_BROKER_EPOCH, None), (NOT_ALLOWED, Some("ClusterAction"))] {
         let (port, asked) = answers(code).await;
-        let channel = TcpBrokerChannel::new(ChannelSecurity::default());
+        let channel = TcpBrokerChannel::new(ChannelSecurity::default()).with_settings_rules(Arc::new(NoObjections));
         for _ in 0..3 {
             channel.probe(&[with_migration_settings(port)], NodeId(3000)).await;
             let troubles = channel.troubles().borrow().clone();
@@ -539,11 +539,21 @@ async fn a_probe_finds_topics_that_a_broker_keeps_under_other_ids() {
         let there = [("same", 0, id(1)), ("other", 0, id(9))];
         let known = [(id(1), "same"), (id(2), "other")].into();
         let (disks, port, channel) = Disks::knowing(&there, known).await;
-        let channel = channel.with_topics_of(Arc::new(Looks(Mutex::new(looks))));
+        let channel =
+            channel.with_topics_of(Arc::new(Looks(Mutex::new(looks)))).with_settings_rules(Arc::new(NoObjections));
         channel.probe(&[with_migration_settings(port)], NodeId(3000)).await;
         let troubles = channel.troubles().borrow().clone();
         assert_eq!(troubles.len(), usize::from(found.is_some()), "{troubles:?}");
         assert!(found.is_none_or(|part| troubles[&NodeId(1)].contains(part)), "{troubles:?}");
         assert_eq!(disks.names(), ["other-0", "same-0"]);
+    }
+}
+
+#[derive(Debug)]
+struct NoObjections;
+
+impl SettingsRules for NoObjections {
+    fn find_objections(&self, _: &Receiver, _: Result<BrokerSettings, String>) -> Vec<String> {
+        Vec::new()
     }
 }

@@ -48,7 +48,7 @@ pub struct ServingSettings {
     /// `max.connections` and `max.connections.per.ip`.
     pub limits: ListenerLimits,
     /// Whether the file sets `authorizer.class.name`, even if it is empty.
-    pub says_who_judges: bool,
+    pub names_authorizer: bool,
     /// Settings in it that Kafka's controllers use, but these don't, each with the reason.
     pub notes: Vec<String>,
 }
@@ -59,7 +59,7 @@ impl Default for ServingSettings {
             admin: AdminOptions::default(),
             broker_session: BROKER_SESSION_DEFAULT,
             limits: ListenerLimits::default(),
-            says_who_judges: false,
+            names_authorizer: false,
             notes: Vec::new(),
         }
     }
@@ -95,7 +95,7 @@ impl ServingSettings {
         admin.mutation_burst = Duration::from_secs(u64::from(windows) * u64::from(seconds));
         admin.topics = topics(properties)?;
         admin.authorizer = authorizer(properties)?;
-        settings.says_who_judges = properties.get(AUTHORIZER_CLASS).is_some();
+        settings.names_authorizer = properties.get(AUTHORIZER_CLASS).is_some();
         admin.tokens = tokens(properties)?;
         admin.brokers_address_limits = AddressLimits::read(BROKERS_PREFIX, |key| properties.get(key));
         if !admin.brokers_address_limits.are_valid() {
@@ -231,13 +231,13 @@ mod tests {
                     unclean.leader.election.enable=TRUE\nunclean.leader.election.interval.ms=1000\n\
                     remote.log.storage.system.enable=true\nbroker.session.timeout.ms=18000\n\
                     max.connections=4000\nmax.connections.per.ip=2147483647\nelse=where\n";
-        let ServingSettings { admin, broker_session, limits, says_who_judges, notes } = read(text).unwrap();
+        let ServingSettings { admin, broker_session, limits, names_authorizer, notes } = read(text).unwrap();
         assert_eq!(
             notes,
             ["create.topic.policy.class.name has no effect while these controllers lead: they can't load Java classes"]
         );
         assert_eq!((limits.connections_max, limits.connections_per_ip_max), (4_000, 2_147_483_647));
-        assert!(says_who_judges);
+        assert!(names_authorizer);
         let authorizer = admin.authorizer.clone().unwrap();
         assert!(authorizer.allow_everyone_if_no_acl_found);
         assert!(authorizer.super_users.contains(&Principal::user("CN=broker,O=x")));
@@ -259,9 +259,9 @@ mod tests {
         assert!(unknown.contains("delegation.token.secret.key contains a reference"), "{unknown}");
         let none = read("").unwrap();
         assert_eq!((none.admin, none.broker_session), (AdminOptions::default(), BROKER_SESSION_DEFAULT));
-        assert!(!none.says_who_judges);
+        assert!(!none.names_authorizer);
         let nobody = read("authorizer.class.name=").unwrap();
-        assert!(nobody.says_who_judges && nobody.admin.authorizer.is_none());
+        assert!(nobody.names_authorizer && nobody.admin.authorizer.is_none());
     }
 
     #[test]

@@ -9,7 +9,7 @@ use metadata_core::id::Position;
 use metadata_core::leadership::{AfterClaim, Expected, KraftLeadership};
 use metadata_core::store::{Capability, Claimed, MetadataStore, RecordSink, StoreWriter, Survey};
 
-use crate::before::fit::EveryList;
+use crate::before::access_lists::EveryList;
 use crate::before::secret::SecretOwed;
 
 /// A store that is claimed only after these checks.

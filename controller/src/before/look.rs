@@ -19,7 +19,7 @@ const SILENT_MAX: Duration = Duration::from_secs(3);
 
 /// What the first look found.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seen {
+pub struct ClusterSummary {
     /// ZooKeeper's connect string.
     pub place: String,
     /// The id in `/cluster/id`.
@@ -33,18 +33,7 @@ pub struct Seen {
     pub ownerless: Vec<String>,
 }
 
-impl Seen {
-    /// Reasons to refuse, one for each registration without a broker.
-    pub fn ownerless_reasons(&self) -> impl Iterator<Item = String> {
-        self.ownerless.iter().map(|id| {
-            format!(
-                "{}/{id} belongs to no session, so no broker is behind it: delete it, because it came with a backup \
-                 or a copy",
-                path::BROKER_IDS
-            )
-        })
-    }
-
+impl ClusterSummary {
     /// The brokers in `/brokers/ids` by id.
     pub fn alive_ids(&self) -> BTreeSet<NodeId> {
         self.alive.iter().filter_map(|name| name.parse().ok()).map(NodeId).collect()
@@ -56,7 +45,7 @@ impl Seen {
 /// # Errors
 /// There is no session within the connection timeout, no such chroot or no Kafka cluster, or the credentials are
 /// refused.
-pub async fn look_first(connector: &dyn ZkConnector) -> Result<Seen, Failure> {
+pub async fn look_first(connector: &dyn ZkConnector) -> Result<ClusterSummary, Failure> {
     look_if_reachable(connector).await?.map_err(Failure::from)
 }
 
@@ -64,7 +53,7 @@ pub async fn look_first(connector: &dyn ZkConnector) -> Result<Seen, Failure> {
 ///
 /// # Errors
 /// The other errors of [`look_first`].
-pub async fn look_if_reachable(connector: &dyn ZkConnector) -> Result<Result<Seen, ConnectError>, Failure> {
+pub async fn look_if_reachable(connector: &dyn ZkConnector) -> Result<Result<ClusterSummary, ConnectError>, Failure> {
     let mut connecting = connector.connect();
     let connected = match timeout(SILENT_MAX, &mut connecting).await {
         Ok(connected) => connected,
@@ -94,7 +83,7 @@ pub async fn look_if_reachable(connector: &dyn ZkConnector) -> Result<Result<See
     seen.map(Ok)
 }
 
-async fn look(session: &dyn ZkSession, place: String) -> Result<Seen, Failure> {
+async fn look(session: &dyn ZkSession, place: String) -> Result<ClusterSummary, Failure> {
     let doing = |error: ZkError| Failure::from(error).while_doing(format!("can't read ZooKeeper at {place}"));
     // Without a sync the server may return data that is older than a broker's latest write.
     session.sync("/").await.map_err(doing)?;
@@ -120,7 +109,7 @@ async fn look(session: &dyn ZkSession, place: String) -> Result<Seen, Failure> {
         (Some(ReadOutcome::Data(topics)), Some(ReadOutcome::Children(alive))) => {
             let topics = u64::try_from(topics.stat.num_children).unwrap_or_default();
             let (alive, ownerless) = by_owner(session, alive).await.map_err(doing)?;
-            Ok(Seen { place, cluster_id, topics, alive, ownerless })
+            Ok(ClusterSummary { place, cluster_id, topics, alive, ownerless })
         }
         (topics, _) => {
             let missing = if topics.is_none() { path::TOPICS } else { path::BROKER_IDS };
@@ -172,26 +161,6 @@ async fn chroots_below(session: &dyn ZkSession) -> Result<Vec<String>, ZkError> 
     Ok(names.into_iter().zip(outcomes).filter_map(there).collect())
 }
 
-/// Every reason why controller `node_id` must not take over this cluster; empty if it may.
-pub fn blockers(seen: &Seen, node_id: NodeId, unserved_brokers: bool) -> Vec<String> {
-    let mut reasons: Vec<String> = seen.ownerless_reasons().collect();
-    if seen.alive_ids().contains(&node_id) {
-        reasons.push(format!(
-            "node id {node_id} belongs to a broker in {}: a controller can't have a broker's id",
-            path::BROKER_IDS
-        ));
-    }
-    if !unserved_brokers {
-        reasons.extend(seen.alive.iter().map(|id| {
-            format!(
-                "broker {id} is alive in {} and would be left without a controller, because none serves it",
-                path::BROKER_IDS
-            )
-        }));
-    }
-    reasons
-}
-
 #[cfg(test)]
 mod tests {
     use store_zk::client::{ZkAcl, ZkOp};
@@ -213,28 +182,6 @@ mod tests {
                 Ok(seen) => assert_eq!((lost, seen.topics), ("", 0)),
                 Err(failure) => assert!(!lost.is_empty() && failure.lines().join("\n").contains(lost), "{failure}"),
             }
-        }
-    }
-
-    fn seen(alive: &[&str]) -> Seen {
-        let alive = alive.iter().map(|name| (*name).to_owned()).collect();
-        Seen { place: "zk:2181".into(), cluster_id: "c".into(), topics: 1, alive, ownerless: Vec::new() }
-    }
-
-    #[test]
-    fn live_brokers_block_unless_the_operator_knows() {
-        assert_eq!(blockers(&seen(&[]), NodeId(3000), false), Vec::<String>::new());
-        let blocked = blockers(&seen(&["1", "2", "odd"]), NodeId(3000), false);
-        assert_eq!(blocked.len(), 3, "each is named: {blocked:?}");
-        assert!(blocked[2].contains("broker odd"));
-        assert_eq!(blockers(&seen(&["1", "2"]), NodeId(3000), true), Vec::<String>::new());
-    }
-
-    #[test]
-    fn a_node_id_that_is_a_brokers_blocks_always() {
-        for known in [false, true] {
-            let blocked = blockers(&seen(&["3000"]), NodeId(3000), known);
-            assert!(blocked[0].contains("node id 3000 belongs to a broker"), "{blocked:?}");
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod blocking;
 mod exit;
+mod findings;
 
 use std::error::Error as StdError;
 use std::path::Path;
@@ -12,6 +13,7 @@ use store_zk::client::{ConnectError, ZkCode, ZkError};
 
 pub use self::blocking::blocking;
 pub use self::exit::Exit;
+pub use self::findings::refuse;
 
 /// Keys and values of a JSON object.
 pub type Fields = serde_json::Map<String, serde_json::Value>;

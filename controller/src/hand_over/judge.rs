@@ -1,9 +1,9 @@
 //! Whether Apache Kafka's controllers can take over now.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr};
 
-use broker_service::decide::authorize::{Action, Authorizer, Operation};
+use broker_service::decide::authorize::Authorizer;
+use checks::{Facts, Stage, check};
 use kafka_config::kraft_mode::in_metadata::{Translated, all_translated};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -142,23 +142,15 @@ fn successor(standing: &Standing<'_>, judgement: &mut Judgement) {
             standing.release
         )
     }));
-    let principal = match &successor.principal {
-        Ok(principal) => principal,
-        Err(reason) => return judgement.blockers.push(reason.clone()),
-    };
-    // The hosts of entries are left out, because it is unknown from where controllers will connect.
-    let host = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
-    let action = Action::on_cluster(Operation::ClusterAction);
-    let may = |authorizer: &Authorizer| authorizer.super_users.contains(principal);
-    if let Some(authorizer) = standing.authorizer.filter(|authorizer| !may(authorizer)) {
-        // Before there is a leader, no controller has read the entries.
-        let by_entry = authorizer.allows(standing.image.acls(), principal, host, &action);
-        let though = if by_entry { ", and access control entries are read only once there is a leader" } else { "" };
-        judgement.blockers.push(format!(
-            "Kafka's controllers are {principal} to each other, which is not among the super.users{though}: add \
-             {principal} there, and restart the controllers one by one"
-        ));
-    }
+    let mut facts = Facts::default();
+    facts.controllers.own_listener = successor.listener_name().to_owned();
+    facts.controllers.file = successor.settings();
+    facts.controllers.principal = Some(successor.principal.clone());
+    facts.controllers.authorizer = standing.authorizer.cloned();
+    let found = check(Stage::HandOver, &facts);
+    judgement
+        .blockers
+        .extend(found.iter().map(|it| format!("{}: {}, and restart them one by one", it.subject, it.sentence())));
 }
 
 #[cfg(test)]

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use broker_service::Principal;
+use broker_service::channel::BrokerSettings;
 use broker_service::settings::{ListenerSettings, listener_files};
 use broker_service::wire::{ClientCertificates, certificate_principal};
 use kafka_config::cluster_settings::{ACCEPT_PREFIX, Role, role_of};
 pub(super) use kafka_config::controller_config::keys::VOTERS;
-use kafka_config::controller_config::{ControllerConfig, keys};
+use kafka_config::controller_config::{ControllerConfig, QuorumConfig, keys};
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, ConfigError, Properties, SecurityProtocol, Voters};
 use metadata_core::id::NodeId;
@@ -43,19 +44,17 @@ impl Successor {
         let mut successor = Self {
             properties: convert_file(config, settings.protocol.unwrap_or(SecurityProtocol::PLAINTEXT)),
             accepted: select(ours, |key| key.starts_with(ACCEPT_PREFIX)),
-            principal: Ok(Principal::anonymous()),
+            principal: match find_own_principal(&config.quorum)? {
+                OwnPrincipal::Known(principal) => Ok(principal),
+                OwnPrincipal::Missing(why) | OwnPrincipal::Unreadable(why) => Err(why),
+            },
             missing: Vec::new(),
         };
-        if let Some(files) = listener_files(ours, name).map_err(ConfigError::new)? {
-            if files.clients != ClientCertificates::NotAsked {
-                successor.principal = certificate_principal(&files).map_err(|error| error.to_string());
-            }
-            if ours.at_listener(name, "ssl.truststore.location").is_none() {
-                successor.missing.push(format!(
+        if settings.protocol.is_some_and(|it| it.tls) && ours.at_listener(name, "ssl.truststore.location").is_none() {
+            successor.missing.push(format!(
                     "{prefix}.ssl.truststore.type=PEM and {prefix}.ssl.truststore.location with the authorities that signed the controllers' \
                      certificates: Kafka's controllers connect to each other"
                 ));
-            }
         }
         if let Some(mechanism) = settings.mechanism() {
             successor.properties.set("sasl.mechanism.controller.protocol", mechanism);
@@ -69,14 +68,6 @@ impl Successor {
                 // Kafka ignores this line, but `hand-over --wait` logs in with the same file.
                 successor.properties.set("java.security.krb5.conf", file.display());
             }
-            successor.principal = service.own_user();
-        } else if settings.users.is_some() {
-            successor.principal = settings.login.map(Principal::user).ok_or_else(|| {
-                format!(
-                    "{prefix}.plain.sasl.jaas.config has no username and password of one of its users: Kafka's \
-                     controllers authenticate to each other with them"
-                )
-            });
         }
         Ok(successor)
     }
@@ -85,6 +76,15 @@ impl Successor {
     pub(super) fn voters(&self) -> BTreeSet<NodeId> {
         let voters = self.properties.get(VOTERS).and_then(|voters| voters.parse::<Voters>().ok());
         voters.unwrap_or_default().0.into_keys().collect()
+    }
+
+    pub(super) fn listener_name(&self) -> &str {
+        self.properties.get(keys::LISTENER_NAMES).unwrap_or_default()
+    }
+
+    /// Those of its settings that the rules read.
+    pub(super) fn settings(&self) -> BrokerSettings {
+        BrokerSettings::of(self.properties.iter())
     }
 
     /// The settings that name Java classes which Kafka's controller will load, each with its class.
@@ -100,6 +100,33 @@ impl Successor {
         let path = data_dir.join(KAFKA_PROPERTIES);
         self.properties.write(&path).map_err(Failure::unwritten(&path))
     }
+}
+
+/// The user as which Kafka's controllers will log in at each other's listener.
+pub(crate) enum OwnPrincipal {
+    Known(Principal),
+    /// The file names none.
+    Missing(String),
+    /// It depends on a certificate or a `krb5.conf` that can't be read here.
+    Unreadable(String),
+}
+
+pub(crate) fn find_own_principal(quorum: &QuorumConfig) -> Result<OwnPrincipal, ConfigError> {
+    let name = &quorum.listener_name;
+    let settings = ListenerSettings::read(&quorum.properties, name).map_err(ConfigError::new)?;
+    let files = listener_files(&quorum.properties, name).map_err(ConfigError::new)?;
+    let read = |principal: Result<_, String>| principal.map_or_else(OwnPrincipal::Unreadable, OwnPrincipal::Known);
+    Ok(match (settings, files.filter(|files| files.clients != ClientCertificates::NotAsked)) {
+        (ListenerSettings { kerberos: Some(service), .. }, _) => read(service.own_user()),
+        (ListenerSettings { login: Some(user), .. }, _) => OwnPrincipal::Known(Principal::user(user)),
+        (ListenerSettings { users: Some(_), .. }, _) => OwnPrincipal::Missing(format!(
+            "listener.name.{}.plain.sasl.jaas.config has no username and password of one of its users: Kafka's controllers \
+             authenticate to each other with them",
+            name.to_lowercase()
+        )),
+        (_, Some(files)) => read(certificate_principal(&files).map_err(|error| error.to_string())),
+        (_, None) => OwnPrincipal::Known(Principal::anonymous()),
+    })
 }
 
 fn select(all: &Properties, is_kept: impl Fn(&str) -> bool) -> Properties {

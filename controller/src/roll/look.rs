@@ -1,11 +1,10 @@
 //! Finds which brokers may be restarted now, from the metadata alone.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use broker_service::decide::prompt::proof_topics;
+use checks::{MinInSync, without_spare_replica};
 use metadata_core::id::{NodeId, PartitionId};
-use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage, PartitionRegistration, TopicPartition};
+use metadata_core::image::{MetadataImage, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 use super::restarts::{Answering, Retention};
@@ -14,9 +13,6 @@ use crate::takeover::proof::undeleted_topics;
 
 /// How many partitions are named for one reason; all are counted.
 const NAMED_MAX: usize = 5;
-
-/// Kafka's setting for topics and for all brokers.
-const MIN_IN_SYNC: &str = "min.insync.replicas";
 
 /// How far a broker is on its way into KRaft mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -251,24 +247,6 @@ impl Found {
     }
 }
 
-/// Partitions that need all their replicas: clients can't write to them, or perhaps not even read them, while a broker
-/// with one of them is down. `min_in_sync` is the `min.insync.replicas` in the brokers' files, which applies where
-/// nothing else is configured. The topics of the proof don't count, because they have no clients.
-pub fn without_spare_replica(
-    image: &MetadataImage,
-    min_in_sync: Option<usize>,
-) -> impl Iterator<Item = (&str, PartitionId, &PartitionRegistration)> {
-    let of_all = MinInSync::of(image, min_in_sync);
-    let mut small: BTreeSet<_> = image.topics().tally().topics_with_replicas(of_all.highest()).collect();
-    proof_topics(image).for_each(|topic| _ = small.remove(&topic));
-    small.into_iter().filter_map(|topic| Some((topic, image.topics().name(topic)?))).flat_map(move |(topic, name)| {
-        let min_in_sync = of_all.of_topic(name);
-        let partitions = image.topics().partitions(topic);
-        let without_spare = partitions.filter(move |(_, partition)| partition.replicas.len() <= min_in_sync);
-        without_spare.map(move |(number, partition)| (&**name, number, &**partition))
-    })
-}
-
 /// The partitions that keep brokers from being restarted.
 #[derive(Debug, Default)]
 struct Partitions {
@@ -277,39 +255,6 @@ struct Partitions {
     behind: Found,
     /// The partitions that can't be written, or perhaps not even read, while a broker is down.
     by_broker: BTreeMap<NodeId, Found>,
-}
-
-/// How many replicas must be in sync for a write with `acks=all`.
-pub(super) struct MinInSync<'a> {
-    image: &'a MetadataImage,
-    by_default: usize,
-}
-
-impl<'a> MinInSync<'a> {
-    /// `in_files` is the value in the brokers' files.
-    pub(super) fn of(image: &'a MetadataImage, in_files: Option<usize>) -> Self {
-        let all_brokers = ConfigResource { resource_type: ConfigResourceType::Broker, name: "".into() };
-        let by_default = Self::configured(image, &all_brokers).or(in_files).unwrap_or(1);
-        Self { image, by_default }
-    }
-
-    fn configured(image: &MetadataImage, resource: &ConfigResource) -> Option<usize> {
-        Self::among(image.config(resource)?)
-    }
-
-    fn among(configs: &BTreeMap<String, String>) -> Option<usize> {
-        configs.get(MIN_IN_SYNC)?.trim().parse().ok()
-    }
-
-    /// No topic needs more than this.
-    fn highest(&self) -> usize {
-        let configured = self.image.configs().values().filter_map(|configs| Self::among(&configs.0));
-        configured.fold(self.by_default.max(1), usize::max)
-    }
-
-    pub(super) fn of_topic(&self, name: &Arc<str>) -> usize {
-        Self::configured(self.image, &ConfigResource::topic(name.clone())).unwrap_or(self.by_default).max(1)
-    }
 }
 
 impl Partitions {
@@ -401,7 +346,7 @@ mod tests {
     }
 
     fn at_least_in_sync(count: i32) -> MetadataRecord {
-        let (resource_name, name, value) = ("t".to_owned(), MIN_IN_SYNC.to_owned(), Some(count.to_string()));
+        let (resource_name, name, value) = ("t".to_owned(), "min.insync.replicas".to_owned(), Some(count.to_string()));
         ConfigRecord { resource_type: 2, resource_name, name, value, ..Default::default() }.into()
     }
 

@@ -12,7 +12,7 @@ mod restarts;
 pub(crate) mod testkit;
 mod together;
 
-pub use self::look::{RollQuestion, RollReport, Standing, without_spare_replica};
+pub use self::look::{RollQuestion, RollReport, Standing};
 pub(crate) use self::permits::Permits;
 pub use self::permits::another_restart;
 pub use self::restarts::BeforeRestart;

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use checks::{MinInSync, without_spare_replica};
 use metadata_core::image::MetadataImage;
 use serde::Serialize;
 
-use super::look::{MinInSync, RollQuestion, without_spare_replica};
+use super::look::RollQuestion;
 
 /// Brokers of one rack that may all be down at the same time, at most `at_most`: the first of `ready`, and others beside
 /// which every partition can still be written. Brokers without a rack count as one rack.

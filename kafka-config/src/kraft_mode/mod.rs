@@ -121,11 +121,16 @@ impl BrokerConfig {
     }
 
     /// The name of the controllers' listener in the broker's new configuration.
-    pub(crate) fn controllers_listener(&self) -> &'static str {
+    pub fn controllers_listener(&self) -> &'static str {
+        Self::controllers_listener_beside(
+            self.listeners().iter().filter_map(|listener| Some(listener.split_once("://")?.0)),
+        )
+    }
+
+    /// The same for a broker whose own listeners have these names.
+    pub fn controllers_listener_beside<'a>(mut names: impl Iterator<Item = &'a str>) -> &'static str {
         let [usual, other] = CONTROLLER_LISTENERS;
-        let is_taken =
-            |listener: &String| listener.split_once("://").is_some_and(|(name, _)| name.eq_ignore_ascii_case(usual));
-        if self.listeners().iter().any(is_taken) { other } else { usual }
+        if names.any(|name| name.eq_ignore_ascii_case(usual)) { other } else { usual }
     }
 
     /// The listeners' protocols, if the controllers' listener is among them. In that case the operator has configured

@@ -68,7 +68,8 @@ final class TakeoverSettings {
             .filter(file::containsKey).forEach(key -> controller.setProperty("zk2kraft.accept." + key, "true"));
         // No broker comes in KRaft mode, but with an authorizer the controller refuses an anonymous listener for them.
         controller.setProperty("listener.name.controller.sasl.enabled.mechanisms", "PLAIN");
-        controller.setProperty("listener.name.controller.plain.sasl.jaas.config", PlainLoginModule.class.getName() + " required user_broker=\"unused\";");
+        controller.setProperty("listener.name.controller.plain.sasl.jaas.config", PlainLoginModule.class.getName() + " required username=\"zk2kraft\" password=\"unused\" user_zk2kraft=\"unused\";");
+        if (!file.getProperty("authorizer.class.name", "").isEmpty()) controller.merge("super.users", "User:zk2kraft", (known, own) -> known + ";" + own);
         StringBuilder protocols = new StringBuilder("CONTROLLER:SASL_PLAINTEXT");
         ports.keySet().forEach(name -> protocols.append("," + name.value() + ":" + broker.effectiveListenerSecurityProtocolMap().apply(name)));
         controller.setProperty("listener.security.protocol.map", protocols.toString());

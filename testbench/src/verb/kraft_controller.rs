@@ -55,11 +55,11 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let mut options = ControllerOptions::from_config(&config).map_err(unusable)?;
     (options.metadata_version, options.successor) = (args.metadata_version, None);
     // There are no access control entries from elsewhere that would need an authorizer.
-    options.serving.says_who_judges = true;
+    options.brokers.iter_mut().for_each(|brokers| brokers.facts.names_authorizer = true);
     for note in &options.serving.notes {
         shell.note(format_args!("note: {note}"));
     }
-    let protocol = options.brokers.as_ref().and_then(|it| it.agreed.file.protocol_of(&config.quorum.listener_name));
+    let protocol = options.brokers.as_ref().and_then(|it| it.facts.file.protocol_of(&config.quorum.listener_name));
     let data_dir = DataDir::prepared(path.clone(), own, cluster_id, args.metadata_version).await?;
     let controller = Arc::new(Controller::start(options, data_dir.clone()).await?);
     let reached = Reached {

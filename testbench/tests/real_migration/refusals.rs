@@ -85,10 +85,9 @@ async fn brokers_that_nobody_would_serve_are_all_listed() {
 
     let brokers = cluster.hold_brokers().await;
     let alive = cluster.migrate(&[]).await;
-    assert_refused(&alive, 3, &["broker 1 is alive", "broker 6 is alive", "--unserved-brokers"]);
-    assert_eq!(alive.object["reasons"].as_array().unwrap().len(), cluster.manifest.brokers.len());
+    assert_refused(&alive, 3, &["6 brokers (1-6): alive", "--unserved-brokers"]);
     let taken = cluster.migrate(&["--unserved-brokers", "node.id=2"]).await;
-    assert_refused(&taken, 3, &["node id 2 belongs to a broker"]);
+    assert_refused(&taken, 3, &["broker 2: a controller is to have the same id"]);
     assert_nothing_was_made(&cluster);
     brokers.release().await;
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 /// All of our crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &[&str]); 16] = [
+const ARROWS: [(&str, &[&str]); 17] = [
     ("metadata-core", &[]),
     ("kafka-config", &["metadata-core"]),
     ("fencing", &["metadata-core"]),
@@ -28,11 +28,13 @@ const ARROWS: [(&str, &[&str]); 16] = [
             "store-zk",
         ],
     ),
+    ("checks", &["broker-service", "kafka-config", "metadata-core", "store-zk"]),
     (
         "controller",
         &[
             "broker-registry",
             "broker-service",
+            "checks",
             "connection-slots",
             "fencing",
             "kafka-config",
@@ -47,6 +49,7 @@ const ARROWS: [(&str, &[&str]); 16] = [
         &[
             "broker-registry",
             "broker-service",
+            "checks",
             "controller",
             "fencing",
             "kafka-config",
@@ -63,6 +66,7 @@ const ARROWS: [(&str, &[&str]); 16] = [
         &[
             "broker-registry",
             "broker-service",
+            "checks",
             "controller",
             "fencing",
             "kafka-config",

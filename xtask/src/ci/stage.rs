@@ -258,6 +258,7 @@ async fn features() -> End {
         "store-zk",
         "store-kraft",
         "broker-service",
+        "checks",
         "controller",
         "zk2kraft",
     ];

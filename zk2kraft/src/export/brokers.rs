@@ -48,14 +48,6 @@ pub struct TopicIdToWrite {
     pub topic_id: TopicId,
 }
 
-/// What is wrong with a topic that the metadata doesn't have, but the log directories do.
-pub const LOST_TOPIC: &str = "brokers have messages of it, and ZooKeeper does not know it";
-
-/// What to do about such a topic.
-pub const HOW_TO_RESTORE: &str = "if it was deleted on purpose, do nothing; if ZooKeeper has lost it, put its znode in \
-                                  /brokers/topics and what is below it back with `zk2kraft restore`, or write it again \
-                                  as Kafka does, with the id that is in partition.metadata";
-
 /// The result of the comparison.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct JudgedBrokers {

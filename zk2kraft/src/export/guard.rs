@@ -1,7 +1,8 @@
 //! Checks that the cluster of a ZooKeeper is stopped, and that no migration of it is under way.
 
+use checks::{ControllerRole, Facts, MarkerState, MigrationTraces, Stage, check};
 use controller::failure::Failure;
-use controller::{Seen, look_first};
+use controller::{ClusterSummary, look_first};
 use metadata_core::id::{NodeId, Offset, TimestampMs};
 use store_zk::client::{NodeData, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
 use store_zk::znode::controller::ControllerZnode;
@@ -12,7 +13,7 @@ use store_zk::znode::path;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stopped {
     /// The first look: the cluster's id, its ZooKeeper's address, and so on.
-    pub seen: Seen,
+    pub seen: ClusterSummary,
     /// When a broker last became the controller. It is used as the time of the exported records, because it doesn't
     /// change while the cluster is stopped, so that two exports are identical.
     pub time: TimestampMs,
@@ -30,75 +31,41 @@ pub async fn look(connector: &dyn ZkConnector) -> Result<Stopped, Failure> {
     let seen = look_first(connector).await?;
     let nodes = nodes(connector).await?;
     let (mut reasons, notes) = judge(&seen.alive, &nodes);
-    reasons.extend(seen.ownerless_reasons());
+    let mut facts = Facts::default();
+    facts.zookeeper.ownerless.clone_from(&seen.ownerless);
+    reasons.extend(check(Stage::Launch, &facts).iter().map(|it| format!("{} {}", it.subject, it.sentence())));
     let time = nodes.epoch.map_or(TimestampMs(0), |epoch| TimestampMs(epoch.stat.mtime_ms));
     Ok(Stopped { seen, time, reasons, notes })
 }
 
-/// The holder of the controller role in ZooKeeper.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Role {
-    /// A broker, as without a migration.
-    Broker(NodeId),
-    /// A KRaft controller, as during a migration.
-    KRaft(NodeId),
-    /// None: the znode names this id, but belongs to no session.
-    Orphaned(NodeId),
-}
-
-/// The state of `/migration`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum MarkerState {
-    /// It doesn't exist, or has no data, because the tool for ZooKeeper's access lists creates it like that
-    /// (KAFKA-19480).
-    None,
-    /// A KRaft controller began a migration and copied nothing.
-    Begun,
-    /// The metadata was copied into a log, up to this offset.
-    Copied(Offset),
-    /// It can't be understood, for this reason.
-    Unreadable(String),
-}
-
-/// Whether a migration of this cluster is under way, or has left traces.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AtWork {
-    /// The holder of the controller role; `None` if there is none.
-    pub role: Option<Role>,
-    /// The trace of a migration, past or under way.
-    pub marker: MarkerState,
-}
-
-impl AtWork {
-    fn of(nodes: &Nodes) -> Self {
-        let role = nodes.controller.as_ref().map(|node| {
-            let controller = ControllerZnode::decode(&node.data);
-            let id = controller.as_ref().map_or(NodeId::NONE, |controller| controller.id);
-            match controller {
-                Ok(controller) if controller.is_kraft() => Role::KRaft(id),
-                _ if node.stat.ephemeral_owner == 0 => Role::Orphaned(id),
-                _ => Role::Broker(id),
-            }
-        });
-        let marker = nodes.marker.as_ref().filter(|node| !node.data.is_empty());
-        let marker = match marker.map(|node| Marker::decode(Some(&node.data))) {
-            None => MarkerState::None,
-            Some(Err(reason)) => MarkerState::Unreadable(reason.to_string()),
-            Some(Ok(marker)) if marker.copy_is_complete() => {
-                MarkerState::Copied(marker.position.last().unwrap_or(Offset(-1)))
-            }
-            Some(Ok(_)) => MarkerState::Begun,
-        };
-        Self { role, marker }
-    }
+fn read_traces(nodes: &Nodes) -> MigrationTraces {
+    let role = nodes.controller.as_ref().map(|node| {
+        let controller = ControllerZnode::decode(&node.data);
+        let id = controller.as_ref().map_or(NodeId::NONE, |controller| controller.id);
+        match controller {
+            Ok(controller) if controller.is_kraft() => ControllerRole::KRaft(id),
+            _ if node.stat.ephemeral_owner == 0 => ControllerRole::Orphaned(id),
+            _ => ControllerRole::Broker(id),
+        }
+    });
+    let marker = nodes.marker.as_ref().filter(|node| !node.data.is_empty());
+    let marker = match marker.map(|node| Marker::decode(Some(&node.data))) {
+        None => MarkerState::None,
+        Some(Err(reason)) => MarkerState::Unreadable(reason.to_string()),
+        Some(Ok(marker)) if marker.copy_is_complete() => {
+            MarkerState::Copied(marker.position.last().unwrap_or(Offset(-1)))
+        }
+        Some(Ok(_)) => MarkerState::Begun,
+    };
+    MigrationTraces { role, marker }
 }
 
 /// Checks whether a migration is under way. Writes nothing.
 ///
 /// # Errors
 /// ZooKeeper is out of reach, or refuses a read.
-pub async fn at_work(connector: &dyn ZkConnector) -> Result<AtWork, Failure> {
-    nodes(connector).await.map(|nodes| AtWork::of(&nodes))
+pub async fn at_work(connector: &dyn ZkConnector) -> Result<MigrationTraces, Failure> {
+    nodes(connector).await.map(|nodes| read_traces(&nodes))
 }
 
 async fn nodes(connector: &dyn ZkConnector) -> Result<Nodes, Failure> {
@@ -139,7 +106,7 @@ fn judge(alive: &[String], nodes: &Nodes) -> (Vec<String>, Vec<String>) {
     let mut reasons: Vec<String> =
         alive.iter().map(|id| format!("broker {id} is alive in {}: stop it", path::BROKER_IDS)).collect();
     let mut notes = Vec::new();
-    let AtWork { role, marker } = AtWork::of(nodes);
+    let MigrationTraces { role, marker } = read_traces(nodes);
     reasons.extend(role.as_ref().map(controller_reason));
     match marker {
         MarkerState::None => {}
@@ -162,18 +129,18 @@ fn judge(alive: &[String], nodes: &Nodes) -> (Vec<String>, Vec<String>) {
     (reasons, notes)
 }
 
-fn controller_reason(role: &Role) -> String {
+fn controller_reason(role: &ControllerRole) -> String {
     let place = path::CONTROLLER;
     match role {
-        Role::KRaft(id) => format!(
+        ControllerRole::KRaft(id) => format!(
             "KRaft controller {id} has the controller role ({place}): a migration is under way; finish it, or roll it back"
         ),
-        Role::Orphaned(id) => {
+        ControllerRole::Orphaned(id) => {
             format!(
                 "{place} names {id} and belongs to no session, so no broker created it: find out what did, then delete it"
             )
         }
-        Role::Broker(id) => format!(
+        ControllerRole::Broker(id) => format!(
             "broker {id} is the controller ({place}): stop it, or wait until its session has expired if it was killed"
         ),
     }

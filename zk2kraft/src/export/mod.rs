@@ -11,8 +11,6 @@ mod guard;
 mod prepare;
 
 pub(crate) use self::brokers::derived;
-pub use self::brokers::{
-    BrokerLogs, Conversion, HOW_TO_RESTORE, JudgedBrokers, LOST_TOPIC, TopicIdToWrite, judge_brokers, known_topic_ids,
-};
-pub use self::guard::{AtWork, MarkerState, Role, Stopped, at_work, look};
+pub use self::brokers::{BrokerLogs, Conversion, JudgedBrokers, TopicIdToWrite, judge_brokers, known_topic_ids};
+pub use self::guard::{Stopped, at_work, look};
 pub use self::prepare::{EPOCH, LOWEST, Prepared, place, prepare, supported_version};

@@ -7,7 +7,8 @@ use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use super::{Choices, Known};
-use crate::preflight::CONTROLLER;
+
+const CONTROLLER: &str = "CONTROLLER";
 
 /// The controllers' ports: for each other, for brokers in ZooKeeper mode, and for brokers in KRaft mode. Those for the
 /// listeners of clients follow the last one.
@@ -68,9 +69,12 @@ impl Known {
         SecurityProtocol::in_map(self.choices.protocol_map.as_deref(), listener).ok().flatten()
     }
 
-    /// What the operator has chosen for the controllers' own listener, or else TLS if the brokers have it.
+    /// What the operator has chosen for the controllers' own listener, or else TLS and a login if the brokers have them.
     fn own_protocol(&self) -> SecurityProtocol {
-        self.written(CONTROLLER).unwrap_or(SecurityProtocol { tls: self.has_tls(), sasl: false })
+        self.written(CONTROLLER).unwrap_or(SecurityProtocol {
+            tls: self.has_tls(),
+            sasl: !self.with_mtls.is_empty() || self.listeners.values().any(|it| it.sasl),
+        })
     }
 
     /// The settings that place controller `id` in this cluster.

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use checks::{Finding, Severity, grouped};
 use controller::BrokerModes;
-use controller::finding::{Finding, Severity, grouped};
-use controller::fit::registered;
 use controller::roll::{RollQuestion, Schedule, schedule};
 use kafka_config::SecurityProtocol;
 use metadata_core::foreign_text::ShellCommand;
@@ -100,28 +99,31 @@ pub struct Known {
 }
 
 impl Known {
-    /// Adds what ZooKeeper and its brokers show. `min_in_sync` is the `min.insync.replicas` in the brokers' files.
+    /// Adds what ZooKeeper and its brokers show.
     #[must_use]
-    pub fn seeing(mut self, cluster: &Cluster, findings: &[Finding], min_in_sync: Option<usize>) -> Self {
-        let settings = || cluster.described.settings.values();
+    pub fn seeing(mut self, Cluster { facts, .. }: &Cluster, findings: &[Finding]) -> Self {
+        let settings = || facts.brokers.settings.values();
         self.blockers = grouped(findings).iter().filter(|group| group.code.severity() == Severity::Blocker).count();
-        self.listeners = registered(&cluster.brokers).map(|(_, name, protocol)| (name, protocol)).collect();
+        self.listeners =
+            facts.brokers.listeners.values().flatten().map(|(name, protocol)| (name.clone(), *protocol)).collect();
         let has_mtls = |name: &&String| settings().any(|broker| broker.has_mtls_at(name));
         self.with_mtls = self.listeners.keys().filter(has_mtls).cloned().collect();
         let only = self.listeners.keys().next().filter(|_| self.listeners.len() == 1).cloned();
         let told = settings().next().map(|broker| broker.inter_broker_listener());
         self.inter_broker_listener = self.choices.inter_broker_listener.clone().or(told).or(only);
-        for (id, broker) in cluster.brokers.iter().filter(|(id, _)| !self.modes.in_kraft_mode.contains(&id.0)) {
+        for (id, broker) in
+            facts.zookeeper.registrations.iter().filter(|(id, _)| !self.modes.in_kraft_mode.contains(&id.0))
+        {
             let between = self.inter_broker_listener.as_ref().and_then(|name| broker.endpoints.get(name));
             self.addresses.extend(between.or(broker.endpoints.values().next()).map(|at| (id.0, at.to_string())));
             self.racks.insert(id.0, broker.rack.clone());
         }
-        let Some(image) = &cluster.image else {
+        let Some(image) = &facts.image else {
             // Without the partitions it is unknown which brokers may be down together.
             self.schedule.groups = self.racks.keys().map(|id| vec![*id]).collect();
             return self;
         };
-        let min_in_sync = settings().filter_map(|broker| broker.min_in_sync()).chain(min_in_sync).max();
+        let min_in_sync = facts.brokers.min_in_sync();
         let question = RollQuestion { at_once: self.choices.at_once, min_in_sync, ..RollQuestion::default() };
         self.partitions = image.topics().partition_count();
         self.schedule = schedule(image, &self.racks, &question);

@@ -1,16 +1,12 @@
-//! Finds what would delay a migration, make it fail, or surprise the operator, before it starts.
+//! Gathers everything that can be known before a migration, for the rules in [`checks`]. It writes nothing.
 //!
-//! [`look`] reads a live ZooKeeper and writes nothing; [`judge`] is pure, and so is [`rest`], for a migration that has
-//! begun. Each [`Finding`](controller::finding::Finding) has a code that stays the same from release to release, so that
-//! scripts and people can look it up.
+//! [`gather`] reads a live ZooKeeper and asks the brokers; [`rest`] is for a migration that has begun.
 
-mod fit;
-mod judge;
-mod look;
+mod gather;
+mod log_directories;
 mod rest;
+#[cfg(test)]
+mod tests;
 
-pub(crate) use self::fit::CONTROLLER;
-pub use self::fit::{Described, Plan, in_the_way};
-pub use self::judge::judge;
-pub use self::look::{Cluster, look};
+pub use self::gather::{Cluster, gather, gather_without_metadata};
 pub use self::rest::rest;

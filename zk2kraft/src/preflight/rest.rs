@@ -1,46 +1,39 @@
 //! What is left to do in a migration that is under way or over. The controllers' log has all of it, so there may be no
 //! ZooKeeper any more.
 
-use std::collections::BTreeSet;
-
-use controller::finding::{Code, Finding};
+use checks::{BrokerFile, BrokerMode, Code, Facts, Finding, Stage, check};
 use controller::roll::{RollQuestion, RollReport};
-use kafka_config::BrokerConfig;
-use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 
-use super::judge::{directories, dynamic_configs, partitions, settings, too_few_replicas};
+use super::log_directories::compare_log_directories;
 
 /// What still matters once the migration is finalized: it is no business of the migration any more, but of its result.
 const AFTERWARDS: [Code; 3] = [Code::PartitionOffline, Code::PartitionUnderReplicated, Code::SecretReadable];
 
-/// The findings for what remains, in order. `configs` are brokers' files, by name; those of brokers that run in KRaft
+/// The findings for what remains, in order. The files of brokers that run in KRaft
 /// mode are left out.
-pub fn rest(image: &MetadataImage, cluster_id: &str, configs: &[(String, BrokerConfig)]) -> Vec<Finding> {
-    let running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id);
-    let mut found = partitions(image, running.collect());
-    found.extend(dynamic_configs(image));
-    if image.zk_migration_state() == ZkMigrationState::PostMigration {
-        found.retain(|finding| AFTERWARDS.contains(&finding.code));
-    } else {
-        let remaining: BTreeSet<NodeId> =
-            RollReport::of(image, [], &RollQuestion::default()).remaining.into_iter().map(NodeId).collect();
-        let is_left = |(_, config): &&(String, BrokerConfig)| config.id().is_none_or(|id| remaining.contains(&id));
-        let configs: Vec<_> = configs.iter().filter(is_left).cloned().collect();
-        let min_in_sync = configs.iter().filter_map(|(_, config)| config.min_in_sync()).max();
-        found.extend(too_few_replicas(image, min_in_sync, |id| remaining.contains(id)));
-        found.extend(directories(image, cluster_id, &configs));
-        let version = image.metadata_version_or_lowest();
-        found.extend(configs.iter().flat_map(|(file, config)| settings(file, config, version)));
+pub fn rest(image: &MetadataImage, cluster_id: &str, files: &[BrokerFile]) -> Vec<Finding> {
+    let mut facts = Facts { image: Some(image.clone()), ..Facts::default() };
+    facts.controllers.metadata_version = image.metadata_version_or_lowest();
+    facts.brokers.running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id).collect();
+    let is_finalized = image.zk_migration_state() == ZkMigrationState::PostMigration;
+    if !is_finalized {
+        let remaining = RollReport::of(image, [], &RollQuestion::default()).remaining;
+        let restarted = image.cluster().brokers().map(|(id, _)| id).filter(|id| !remaining.contains(&id.0));
+        facts.brokers.modes = restarted.map(|id| (id, BrokerMode::KRaft)).collect();
+        facts.brokers.files =
+            files.iter().filter(|file| file.config.id().is_none_or(|id| remaining.contains(&id.0))).cloned().collect();
+        facts.log_directories = compare_log_directories(image, cluster_id, &facts.brokers.files);
     }
-    found.sort_unstable();
+    let mut found = check(Stage::Report, &facts);
+    found.retain(|finding| !is_finalized || AFTERWARDS.contains(&finding.code));
     found
 }
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::id::{PartitionId, Position, TimestampMs, TopicId};
+    use metadata_core::id::{NodeId, PartitionId, Position, TimestampMs, TopicId};
     use metadata_core::image::MetadataDelta;
     use metadata_core::record::{MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord};
     use metadata_core::uuid::Uuid;
@@ -85,13 +78,13 @@ mod tests {
     fn only_what_remains_is_told() {
         let files = ["broker.id=1", "broker.id=2"].map(|id| {
             let file = format!("{id}\nzookeeper.connect=z\n");
-            (id.to_owned(), BrokerConfig::parse(&file).unwrap())
+            BrokerFile { name: id.to_owned(), config: kafka_config::BrokerConfig::parse(&file).unwrap() }
         });
         let told = |state| {
             let found = rest(&image(state), "c", &files);
             let all =
                 found.iter().filter(|it| it.code != Code::SettingGone || it.cause.starts_with("zookeeper.connect"));
-            all.map(|it| (it.code, it.thing.to_string())).collect::<Vec<_>>()
+            all.map(|it| (it.code, it.subject.to_string())).collect::<Vec<_>>()
         };
         let under_way = told(ZkMigrationState::Migration);
         let expected = [

@@ -9,8 +9,8 @@ use controller::change::Change;
 use controller::control::Reporter;
 use controller::failure::Failure;
 use controller::{
-    Compared, Controller, ControllerOptions, DataDir, RollbackOrder, Seen, Showing, VerifyReport, compare, look_first,
-    peak_resident_bytes, why_it_stopped, zk_store,
+    ClusterSummary, Compared, Controller, ControllerOptions, DataDir, RollbackOrder, Showing, VerifyReport, compare,
+    look_first, peak_resident_bytes, why_it_stopped, zk_store,
 };
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -84,7 +84,7 @@ struct Play<'a> {
     stage: Stage<'a>,
     zookeeper: FakeZooKeeper,
     connector: Arc<dyn ZkConnector>,
-    seen: Seen,
+    seen: ClusterSummary,
     alive: BTreeSet<NodeId>,
     report: RehearsalReport,
     /// When the current act began.

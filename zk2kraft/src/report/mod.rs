@@ -9,8 +9,8 @@ mod page;
 mod runbook;
 mod timeline;
 
+use checks::{Finding, Severity};
 use controller::audit::Entry;
-use controller::finding::{Finding, Severity};
 use serde::Serialize;
 
 use crate::plan::Runbook;

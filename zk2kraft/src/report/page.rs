@@ -1,8 +1,8 @@
 //! The report as a page that needs nothing else: it runs no script, and fetches nothing. Marks have a shape and a word
 //! besides their colour. For a cluster of any size it fits on two sheets of paper, because each thing is said once.
 
+use checks::{Finding, Group, Severity, Subject, grouped, named};
 use chrono::DateTime;
-use controller::finding::{Finding, Group, Severity, Thing, grouped, named};
 use controller::words::counted;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use metadata_core::id::NodeId;
@@ -99,7 +99,7 @@ fn progress(migration: &MigrationAccount) -> String {
     let at =
         |what: fn(What) -> bool| migration.last(what).map(|at| format!(" {}", utc(at, MINUTES))).unwrap_or_default();
     let brokers = |ids: &[i32]| {
-        let brokers: Vec<Thing> = ids.iter().map(|id| NodeId(*id).into()).collect();
+        let brokers: Vec<Subject> = ids.iter().map(|id| NodeId(*id).into()).collect();
         named(&brokers.iter().collect())
     };
     let done = match migration.in_kraft_mode.as_slice() {

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
+use checks::{Subject, named};
 use controller::PARTITION_DIR;
 use controller::failure::Failure;
-use controller::finding::{Thing, named};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
 use metadata_core::record::{MetadataRecord, ZkMigrationState};
 use serde::{Serialize, Serializer};
@@ -96,7 +96,7 @@ pub(super) fn spans(events: &[Event]) -> Vec<Span> {
     let alike = events.chunk_by(|one, next| mode(one).is_some() && mode(one) == mode(next));
     let span = |events: &[Event]| {
         let (first, last) = (events.first()?, events.last()?);
-        let brokers: Vec<Thing> = events.iter().filter_map(|it| Some(it.what.registered()?.0.into())).collect();
+        let brokers: Vec<Subject> = events.iter().filter_map(|it| Some(it.what.registered()?.0.into())).collect();
         let what = match mode(first) {
             Some(mode) => format!("{} {mode}", named(&brokers.iter().collect())),
             None => first.what.to_string(),

@@ -3,16 +3,15 @@
 
 use std::path::Path;
 
-use controller::failure::Failure;
+use ::checks::Code;
+use controller::failure::{Failure, refuse};
 use controller::roll::BeforeRestart;
 use kafka_config::kraft_mode::{allowed_urls_option, in_kraft_mode, refusals};
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 
 use super::ask_kafka;
-use super::checks::{
-    map_has_controllers, not_ready, not_startable, not_started, shares_hidden_settings, started_with_file,
-};
+use super::checks::{check_restart, not_ready, not_startable, not_started, started_with_file};
 use super::disks::{Disks, leftover_metadata_logs};
 
 /// How a new configuration is checked.
@@ -69,13 +68,18 @@ pub(crate) async fn prepare(
         failed(why).next("the controller writes this file when it serves brokers: set listeners in its file")
     })?;
     let controller = Properties::parse(&controller).map_err(|error| failed(error.to_string()))?;
-    match shares_hidden_settings(id, old, &controller) {
+    let found = check_restart(id, old, &before.needed_at_start, &controller);
+    let (of_map, differences): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| it.code == Code::DynamicProtocolMap);
+    match refuse(&differences, &format!("the controllers have other settings than the file of broker {id}")) {
         Err(differs) if checks.despite_differences => remarks.extend_from_slice(differs.reasons()),
-        compared => compared?,
+        compared => compared.map_err(|failure| {
+            failure.next("restart the controllers one by one, and run this again; or go on with --despite-differences")
+        })?,
     }
+    refuse(&of_map, &format!("broker {id} can't be restarted yet"))
+        .map_err(|failure| failure.next("then run this again"))?;
     let new = in_kraft_mode(id, &old.clone().with_settings(&before.needed_at_start), &controller)
         .map_err(|error| failed(format!("the controller's configuration: {error}")))?;
-    map_has_controllers(id, &new, &before.needed_at_start)?;
     let refusals = refusals(&new);
     if !refusals.is_empty() {
         return Err(not_started(id, refusals));

@@ -1,23 +1,22 @@
 //! `zk2kraft controller`: runs a controller in the foreground.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::Principal;
+use checks::{Facts, Procedure, Stage, check};
 use clap::ValueEnum;
 use controller::control::{ControlServer, Request, ask};
-use controller::failure::{Failure, blocking};
+use controller::failure::{Failure, blocking, refuse};
 use controller::hand_over::{HandedOver, KAFKA_PROPERTIES};
 use controller::monitoring::MonitoringServer;
 use controller::words::counted;
 use controller::{
-    Controller, ControllerOptions, DataDir, Interceptor, LogOnDisk, Seal, StatusReport, blockers, look_if_reachable,
-    peak_resident_bytes, set_aside,
+    Controller, ControllerOptions, DataDir, Interceptor, LogOnDisk, Seal, StatusReport, describe_controller,
+    look_if_reachable, peak_resident_bytes, set_aside,
 };
-use kafka_config::controller_config::{ControllerConfig, PeerProtocol, keys};
+use kafka_config::controller_config::{ControllerConfig, keys};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use serde_json::Value;
@@ -124,12 +123,19 @@ pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, s
             .why("zookeeper.metadata.migration.enable is false, and nothing was copied into this directory's log")
             .next("set it to true on every controller and broker, or leave it out of this file"));
     }
-    check_doors(config, &options).await?;
-    let looked = interrupt.unless_requested(ground(config, &options, shell)).await;
-    let Ground { cluster_id, place, topics } = match looked {
-        Ok(ground) => ground,
+    let mut facts = Facts { controllers: describe_controller(config).map_err(unusable)?, ..Facts::default() };
+    if args.unserved_brokers {
+        facts.controllers.procedure = Procedure::Unserved { is_accepted: true };
+    }
+    // The file alone is judged before ZooKeeper is waited for.
+    refuse(&check(Stage::Launch, &facts), "the controller was not started")?;
+    let looked = interrupt.unless_requested(inspect_zookeeper(config, &options, facts, shell)).await;
+    let ClusterIdentity { cluster_id, place, topics } = match looked {
+        Ok(identity) => identity,
         // A finalized migration needs no ZooKeeper.
-        Err(failure) => going_on(&config.data_dir, &[ZkMigrationState::PostMigration], failure, shell).await?,
+        Err(failure) => {
+            start_without_zookeeper(&config.data_dir, &[ZkMigrationState::PostMigration], failure, shell).await?
+        }
     };
     // The lock prevents this, too, unless its file was taken for a stale one and removed.
     if let Ok(Some(running)) = ask::<StatusReport>(&config.data_dir, &Request::Status, |_| {}).await {
@@ -174,7 +180,7 @@ pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, s
     };
     let result = match started.await {
         Ok((server, _monitoring)) => {
-            let result = stay(&args, config, &controller, topics, &interrupt, shell).await;
+            let result = run_until_stopped(&args, config, &controller, topics, &interrupt, shell).await;
             // A client that requested a rollback still waits for the answer.
             server.finish().await;
             result
@@ -189,23 +195,28 @@ pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, s
 }
 
 /// What the first look found.
-struct Ground {
+struct ClusterIdentity {
     cluster_id: String,
     place: String,
     topics: u64,
 }
 
 /// Looks at ZooKeeper before anything is written anywhere.
-async fn ground(config: &ControllerConfig, options: &ControllerOptions, shell: &Shell) -> Result<Ground, Failure> {
-    let (data_dir, node_id) = (&config.data_dir, config.node_id);
+async fn inspect_zookeeper(
+    config: &ControllerConfig,
+    options: &ControllerOptions,
+    mut facts: Facts,
+    shell: &Shell,
+) -> Result<ClusterIdentity, Failure> {
+    let data_dir = &config.data_dir;
     let mut look = pin!(look_if_reachable(options.connector.as_ref()));
     let looked = match timeout(FIRST_LOOK_MAX, &mut look).await {
         Ok(looked) => looked?,
         Err(_) => {
             let (place, seconds) = (options.connector.describe(), FIRST_LOOK_MAX.as_secs());
             let late = Failure::failed(format!("no ZooKeeper session with {place} within {seconds} s"));
-            match going_on(data_dir, &WITHOUT_ZOOKEEPER, late, shell).await {
-                Ok(ground) => return Ok(ground),
+            match start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, late, shell).await {
+                Ok(identity) => return Ok(identity),
                 Err(_) => look.await?,
             }
         }
@@ -214,59 +225,12 @@ async fn ground(config: &ControllerConfig, options: &ControllerOptions, shell: &
         Ok(seen) => seen,
         // Even without ZooKeeper, the quorum may need this controller for a majority, and brokers in KRaft mode need
         // the quorum.
-        Err(error) => return going_on(data_dir, &WITHOUT_ZOOKEEPER, error.into(), shell).await,
+        Err(error) => return start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, error.into(), shell).await,
     };
-    let is_served = options.unserved_brokers || config.listener.is_some();
-    let reasons = blockers(&seen, node_id, is_served);
-    if reasons.is_empty() {
-        return Ok(Ground { cluster_id: seen.cluster_id, place: seen.place, topics: seen.topics });
-    }
-    let mut failure =
-        Failure::blocked(format!("the migration of cluster {} can't start", seen.cluster_id)).whys(reasons);
-    if seen.alive_ids().contains(&node_id) {
-        failure = failure.next("choose a node.id that no broker has");
-    }
-    if !seen.alive.is_empty() && !is_served {
-        failure = failure.next(
-            "set listeners, so that it serves the brokers; or, if no client needs them, as in a rehearsal, use --unserved-brokers",
-        );
-    }
-    Err(failure.field("cluster_id", seen.cluster_id))
-}
-
-/// Refuses a port that is open by an oversight, and a listener at which no broker could register.
-async fn check_doors(config: &ControllerConfig, options: &ControllerOptions) -> Result<(), Failure> {
-    let Some(brokers) = &options.brokers else { return Ok(()) };
-    let (quorum, file) = (&config.quorum, &brokers.agreed.file);
-    let (own, theirs) = (&quorum.listener_name, quorum.inter_broker_listener());
-    let has_login = |name: &str| file.protocol_of(name).is_some_and(|it| it.sasl) || file.has_mtls_at(name);
-    let is_local =
-        |at: &str| at.starts_with("localhost:") || at.parse().is_ok_and(|it: SocketAddr| it.ip().is_loopback());
-    if let Some(at) = config.peer_listener.as_ref().filter(|at| !is_local(at))
-        && has_login(own)
-        && quorum.peer_protocol == PeerProtocol::Unset
-    {
-        return Err(Failure::usage(format!(
-            "any client that reaches {at} could read the log, and pose as a controller"
-        ))
-        .why("brokers must log in at the controllers, but the controllers would not authenticate to each other")
-        .next(format!("set {} and {}", keys::PEER_KEYSTORE, keys::PEER_TRUSTSTORE))
-        .next(format!("or, if only the controllers can reach that port, set {}=PLAINTEXT", keys::PEER_PROTOCOL)));
-    }
-    if !quorum.relays.is_empty() && has_login(theirs) && file.protocol_of(own).is_none() {
-        return Err(Failure::usage(format!("any client that reaches the listener {own} could use it without a login"))
-            .why(format!("brokers authenticate at {theirs}, but the controllers' file sets no security for {own}"))
-            .next(format!("add {own} to listener.security.protocol.map, as in docs/crossing.md")));
-    }
-    let Some(authorizer) = &options.serving.admin.authorizer else { return Ok(()) };
-    let may = authorizer.allow_everyone_if_no_acl_found || authorizer.super_users.contains(&Principal::anonymous());
-    if may || has_login(own) || has_migrated(&config.data_dir).await {
-        return Ok(());
-    }
-    Err(Failure::blocked("no broker could register here")
-        .why("a broker that doesn't authenticate, with SASL or a certificate, is User:ANONYMOUS, which is not among the super.users")
-        .next(format!("have brokers authenticate at {own}, as in docs/crossing.md"))
-        .next("or, if only brokers and controllers can reach that port, add User:ANONYMOUS to super.users"))
+    (facts.zookeeper.alive, facts.zookeeper.ownerless) = (seen.alive, seen.ownerless);
+    refuse(&check(Stage::Launch, &facts), &format!("the migration of cluster {} can't start", seen.cluster_id))
+        .map_err(|failure| failure.field("cluster_id", &seen.cluster_id))?;
+    Ok(ClusterIdentity { cluster_id: seen.cluster_id, place: seen.place, topics: seen.topics })
 }
 
 /// Whether the log of a directory has reached dual-write. From then on zookeeper.metadata.migration.enable may be
@@ -281,12 +245,12 @@ async fn has_migrated(data_dir: &Path) -> bool {
 }
 
 /// Continues without ZooKeeper if the log is in one of these states; otherwise returns `failure`.
-async fn going_on(
+async fn start_without_zookeeper(
     data_dir: &Path,
     states: &[ZkMigrationState],
     failure: Failure,
     shell: &Shell,
-) -> Result<Ground, Failure> {
+) -> Result<ClusterIdentity, Failure> {
     let path = data_dir.to_owned();
     let read = tokio::task::spawn_blocking(move || {
         let found = DataDir::read(&path).ok()??;
@@ -304,7 +268,7 @@ async fn going_on(
         _ => ("everything is copied, so this controller starts, and waits for ZooKeeper", "an unreachable ZooKeeper"),
     };
     shell.note(format_args!("{why}; the error was: {failure}"));
-    Ok(Ground { cluster_id, place: place.to_owned(), topics })
+    Ok(ClusterIdentity { cluster_id, place: place.to_owned(), topics })
 }
 
 async fn answer_monitoring(
@@ -323,7 +287,7 @@ async fn answer_monitoring(
 }
 
 /// Follows the migration to the requested state, or until it is interrupted.
-async fn stay(
+async fn run_until_stopped(
     args: &Args,
     config: &ControllerConfig,
     controller: &Controller,

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use controller::failure::Failure;
-use controller::{DataDir, Seen};
+use controller::{ClusterSummary, DataDir};
 
 use crate::cli::{Shell, ZooKeeper, ZooKeeperArgs};
 use crate::companion::KafkaDir;
@@ -31,7 +31,7 @@ pub(super) async fn zookeeper(args: &ZooKeeperArgs, data_dir: &Path, shell: &She
 }
 
 /// Refuses a directory and a ZooKeeper that belong to different clusters.
-pub(super) fn of_one_cluster(data_dir: &DataDir, seen: &Seen) -> Result<(), Failure> {
+pub(super) fn of_one_cluster(data_dir: &DataDir, seen: &ClusterSummary) -> Result<(), Failure> {
     if seen.cluster_id == data_dir.cluster_id {
         return Ok(());
     }

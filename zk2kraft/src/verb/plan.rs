@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use checks::ControllerRole;
 use controller::failure::Failure;
 use controller::hand_over::HandedOver;
 use metadata_core::record::ZkMigrationState;
@@ -11,7 +12,6 @@ use super::output::Output;
 use super::preflight::{self, Examined};
 use super::{status, watch};
 use crate::cli::{Outcome, Shell, VerbResult, fields_of};
-use crate::export::Role;
 use crate::fleet::{ControllersArgs, Place, REACH};
 use crate::plan::{Choices, Known, Reached, Runbook};
 use crate::report::runbook_page;
@@ -95,20 +95,20 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     };
     // Until the finalization ZooKeeper has all metadata, and the brokers that are still to be restarted.
     if known.reached < Reached::Finalized {
-        let Examined { cluster, findings, min_in_sync, .. } = preflight::examine(&args.examined, shell).await?;
-        match cluster_id.replace(cluster.seen.cluster_id.clone()) {
-            Some(other) if other != cluster.seen.cluster_id => {
+        let Examined { cluster, findings, .. } = preflight::examine(&args.examined, shell).await?;
+        match cluster_id.replace(cluster.summary.cluster_id.clone()) {
+            Some(other) if other != cluster.summary.cluster_id => {
                 return Err(Failure::failed("the controllers and ZooKeeper belong to different clusters")
-                    .why(format!("these are {other} and {}", cluster.seen.cluster_id))
+                    .why(format!("these are {other} and {}", cluster.summary.cluster_id))
                     .next("check --data-dir and --zookeeper"));
             }
-            None if matches!(cluster.at_work.role, Some(Role::KRaft(_))) => {
+            None if matches!(cluster.facts.zookeeper.traces.role, Some(ControllerRole::KRaft(_))) => {
                 return Err(Failure::usage(
                     "a migration of this cluster has begun, and only its controllers know how far it is",
                 )
                 .next("add --data-dir, as for `status`"));
             }
-            _ => known = known.seeing(&cluster, &findings, min_in_sync),
+            _ => known = known.seeing(&cluster, &findings),
         }
     }
     let runbook = Runbook::of(&known);

@@ -1,14 +1,14 @@
 //! `zk2kraft preflight`: finds what would go wrong before the migration starts.
 
-use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use broker_service::channel::ChannelSecurity;
+use checks::{BrokerFacts, BrokerFile, Code, ControllerFacts, Finding, Group, Procedure, Severity, check_all, grouped};
 use controller::failure::Failure;
-use controller::finding::{Code, Finding, Group, Severity, grouped};
-use controller::read_client_security;
 use controller::words::counted;
+use controller::{describe_controllers, read_client_security};
 use kafka_config::BrokerConfig;
+use kafka_config::kraft_mode::PROTOCOL_MAP;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::shell_command;
@@ -16,7 +16,7 @@ use metadata_core::shell_command;
 use crate::backup;
 use crate::cli::{Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, channel_security, unusable_file};
 use crate::plan::Choices;
-use crate::preflight::{Cluster, Plan, judge, look};
+use crate::preflight::{Cluster, gather};
 
 /// How many groups are shown for a code; `--json` has all findings.
 const SHOWN_MAX: usize = 10;
@@ -48,11 +48,11 @@ pub(super) struct Args {
     #[command(flatten)]
     way: WayArgs,
 
-    /// The ids that the controllers will have; no broker may have one of them
+    /// The ids that the controllers will have, unless their file has them; no broker may have one of them
     #[arg(long, value_name = "ID,..", value_delimiter = ',', default_values_t = [3000, 3001, 3002])]
     node_ids: Vec<i32>,
 
-    /// The metadata version that the migration will start with
+    /// The metadata version that the migration will start with, unless the controllers' file has it
     #[arg(long, value_name = "VERSION", default_value_t = MetadataVersion::LATEST_PRODUCTION)]
     metadata_version: MetadataVersion,
 }
@@ -88,19 +88,20 @@ impl WayArgs {
         }
     }
 
-    /// What is planned for controllers with this configuration file and these ids.
+    /// What is known of the controllers from their file, which may be unfinished or absent, and from these flags.
     ///
     /// # Errors
-    /// As [`Plan::read`].
-    pub(super) fn plan(&self, file: &ZooKeeperArgs, ids: BTreeSet<NodeId>) -> Result<Plan, Failure> {
-        let plan = Plan::read(file)?;
-        let named = self.inter_broker_listener.as_ref().map(|name| name.to_uppercase());
-        Ok(Plan {
-            ids,
-            inter_broker_listener: named.or(plan.inter_broker_listener.clone()),
-            migration_mode: self.migration_mode,
-            ..plan
-        })
+    /// The file can't be read, or a value in it can't be used.
+    pub(super) fn controllers(&self, file: &ZooKeeperArgs) -> Result<ControllerFacts, Failure> {
+        let unusable = |error| unusable_file(file.zookeeper_config.as_deref().unwrap_or(Path::new("")), &error);
+        let mut facts = describe_controllers(&file.quorum()?).map_err(unusable)?;
+        if let Some(name) = &self.inter_broker_listener {
+            facts.inter_broker_listener = Some(name.to_uppercase());
+        }
+        if self.migration_mode {
+            facts.procedure = Procedure::MigrationMode;
+        }
+        Ok(facts)
     }
 }
 
@@ -134,14 +135,14 @@ impl Args {
         let client =
             self.way.broker_client_config.as_ref().map(|file| shell_command!(" --broker-client-config {}", file));
         let version = Some(self.metadata_version).filter(|it| *it != MetadataVersion::LATEST_PRODUCTION);
-        let plan = self.way.plan(&self.zookeeper, BTreeSet::new())?;
+        let plan = self.way.controllers(&self.zookeeper)?;
         Ok(Choices {
             file: zookeeper_config.clone(),
             zookeeper: zookeeper.as_ref().map(ToString::to_string).or(unknown.clone()),
             client_file: self.way.broker_client_config.clone(),
             metadata_version: version,
-            has_hidden_settings: plan.controllers.file.cluster.has_hidden(),
-            protocol_map: plan.protocol_map,
+            has_hidden_settings: plan.file.cluster.has_hidden(),
+            protocol_map: plan.file.get(PROTOCOL_MAP).map(str::to_owned),
             zookeeper_flags: connect.into_iter().chain(file).collect(),
             client_flag: client.unwrap_or_default(),
             version_flag: version
@@ -163,9 +164,11 @@ impl Args {
     ///
     /// # Errors
     /// One can't be read.
-    pub(super) fn configs(&self) -> Result<Vec<(String, BrokerConfig)>, Failure> {
+    pub(super) fn configs(&self) -> Result<Vec<BrokerFile>, Failure> {
         let unusable = |error| Failure::failed("a broker's configuration can't be used").because(&error);
-        let read = |file: &PathBuf| Ok((file.display().to_string(), BrokerConfig::read(file).map_err(unusable)?));
+        let read = |file: &PathBuf| {
+            Ok(BrokerFile { name: file.display().to_string(), config: BrokerConfig::read(file).map_err(unusable)? })
+        };
         self.broker_config.iter().map(read).collect()
     }
 }
@@ -175,61 +178,67 @@ pub(super) struct Examined {
     pub(super) zookeeper: ZooKeeper,
     pub(super) cluster: Cluster,
     pub(super) findings: Vec<Finding>,
-    /// The highest `min.insync.replicas` in the brokers' files.
-    pub(super) min_in_sync: Option<usize>,
 }
 
 pub(super) async fn examine(args: &Args, shell: &Shell) -> Result<Examined, Failure> {
     let zookeeper = backup::live_or_kept(&args.zookeeper, args.from.as_deref(), shell)?;
-    let configs = args.configs()?;
-    let plan = args.way.plan(&args.zookeeper, args.node_ids.iter().copied().map(NodeId).collect())?;
-    let cluster = look(&zookeeper, args.metadata_version, &args.way.security(&args.zookeeper)?).await?;
-    let findings = judge(&cluster, &configs, &plan);
-    let min_in_sync = configs.iter().filter_map(|(_, config)| config.min_in_sync()).max();
-    Ok(Examined { zookeeper, cluster, findings, min_in_sync })
+    let mut controllers = args.way.controllers(&args.zookeeper)?;
+    if controllers.ids.is_empty() {
+        controllers.ids = args.node_ids.iter().copied().map(NodeId).collect();
+    }
+    controllers.metadata_version = args.zookeeper.quorum()?.metadata_version.unwrap_or(args.metadata_version);
+    let cluster = gather(&zookeeper, &controllers, args.configs()?, &args.way.security(&args.zookeeper)?).await?;
+    Ok(Examined { findings: check_all(&cluster.facts), zookeeper, cluster })
 }
 
-/// The page that explains each code, in a table: the code, its severity, and what it means.
-const PAGE: &str = include_str!("../../../docs/cli/preflight.md");
-
-fn explained(asked: &str) -> VerbResult {
-    let asked = asked.to_uppercase();
-    let row = PAGE.lines().find_map(|line| line.strip_prefix(&format!("| `{asked}` | ")));
-    let row = row.and_then(|row| row.trim_end_matches(" |").split_once(" | "));
-    let Some((severity, meaning)) = row.filter(|_| Code::ALL.iter().any(|code| code.name() == asked)) else {
+fn explain_code(asked: &str) -> VerbResult {
+    let Some(code) = Code::ALL.iter().find(|code| code.name().eq_ignore_ascii_case(asked)) else {
         let codes: Vec<_> = Code::ALL.iter().map(|code| code.name()).collect();
         return Err(
             Failure::usage(format!("there is no finding {asked}")).next(format!("the codes are {}", codes.join(", ")))
         );
     };
-    let meaning = meaning.replace("**", "").replace('`', "");
-    let outcome = Outcome::done().field("code", &asked).field("severity", severity).field("meaning", &meaning);
-    Ok(outcome.say(format!("{asked}, a {severity}: {meaning}")))
+    let (name, severity, meaning) = (code.name(), code.severity().name(), code.meaning());
+    let outcome = Outcome::done().field("code", name).field("severity", severity).field("meaning", meaning);
+    Ok(outcome.say(format!("{name}, a {severity}: {meaning}")))
+}
+
+/// What a verdict has to add if it does not hold for all brokers.
+pub(super) fn mention_unasked_brokers(BrokerFacts { not_asked, running, .. }: &BrokerFacts) -> Option<String> {
+    let (unasked, all) = (not_asked.len(), counted(running.len(), "broker"));
+    (unasked > 0).then(|| format!("{unasked} of {all} could not be asked for their settings, which may hold blockers"))
 }
 
 pub(crate) async fn run(PreflightArgs { explain, checks: args }: PreflightArgs, shell: &Shell) -> VerbResult {
     if let Some(code) = &explain {
-        return explained(code);
+        return explain_code(code);
     }
     let Examined { cluster, findings, .. } = examine(&args, shell).await?;
     let groups = grouped(&findings);
     let blockers = findings.iter().filter(|finding| finding.severity == Severity::Blocker).count();
-    let partitions = cluster.image.as_ref().map(|image| image.topics().partition_count());
-    let seen = &cluster.seen;
+    let partitions = cluster.facts.image.as_ref().map(|image| image.topics().partition_count());
+    let seen = &cluster.summary;
     let size = partitions.map(|partitions| format!(", {}", counted(partitions, "partition"))).unwrap_or_default();
     let summary = format!(
         "cluster {} at {}, {}, {}{size}; {}",
         seen.cluster_id,
         seen.place,
-        counted(cluster.brokers.len(), "broker"),
+        counted(cluster.facts.brokers.running.len(), "broker"),
         counted(seen.topics, "topic"),
-        by_severity(&groups)
+        match mention_unasked_brokers(&cluster.facts.brokers) {
+            Some(unasked) if blockers == 0 => format!("not finished: {unasked}"),
+            Some(unasked) => format!("{}; {unasked}", by_severity(&groups)),
+            None => by_severity(&groups),
+        }
     );
     let lines = shown(&groups);
     if blockers == 0 {
         let outcome = lines.into_iter().fold(Outcome::done(), Outcome::say).say(summary);
         let outcome = outcome.field("cluster_id", &seen.cluster_id).field("partitions", partitions);
-        return Ok(outcome.field("blockers", 0).field("findings", findings));
+        return Ok(outcome
+            .field("blockers", 0)
+            .field("unasked_brokers", cluster.facts.brokers.not_asked.len())
+            .field("findings", findings));
     }
     lines.iter().for_each(|line| shell.say(line));
     Err(Failure::blocked("this cluster can't be migrated yet")
@@ -238,6 +247,7 @@ pub(crate) async fn run(PreflightArgs { explain, checks: args }: PreflightArgs, 
         .field("cluster_id", &seen.cluster_id)
         .field("partitions", partitions)
         .field("blockers", blockers)
+        .field("unasked_brokers", cluster.facts.brokers.not_asked.len())
         .field("findings", findings))
 }
 
@@ -270,10 +280,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_code_is_explained() {
+    fn every_code_is_explain_code() {
         for code in Code::ALL {
-            explained(&code.name().to_lowercase()).unwrap_or_else(|_| panic!("{}", code.name()));
+            explain_code(&code.name().to_lowercase()).unwrap_or_else(|_| panic!("{}", code.name()));
         }
-        assert!(explained("NO_SUCH").unwrap_err().steps()[0].contains("BROKER_ABSENT"));
+        assert!(explain_code("NO_SUCH").unwrap_err().steps()[0].contains("BROKER_ABSENT"));
     }
 }

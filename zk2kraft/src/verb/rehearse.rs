@@ -2,16 +2,16 @@
 
 use std::path::PathBuf;
 
-use controller::failure::Failure;
-use controller::finding::refuse;
+use checks::{Severity, check};
+use controller::failure::{Failure, refuse};
 use controller::words::counted;
 use kafka_config::private_file::PrivateFile;
 use metadata_core::metadata_version::MetadataVersion;
 
-use super::preflight::WayArgs;
+use super::preflight::{WayArgs, mention_unasked_brokers};
 use crate::backup;
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs, fields_of};
-use crate::preflight::in_the_way;
+use crate::preflight::gather_without_metadata;
 use crate::rehearse::{Stage, rehearse};
 
 #[derive(clap::Args)]
@@ -47,11 +47,16 @@ async fn until_its_end(args: Args, shell: &Shell) -> VerbResult {
     };
     let zookeeper = backup::live_or_kept(&args.zookeeper, args.from.as_deref(), shell)?;
     // A file has no brokers to ask.
+    let mut unasked = None;
     if args.from.is_none() {
-        let found =
-            in_the_way(&zookeeper, &args.way.security(&args.zookeeper)?, &args.way.plan(&args.zookeeper, [].into())?)
-                .await?;
+        let (controllers, security) = (args.way.controllers(&args.zookeeper)?, args.way.security(&args.zookeeper)?);
+        let facts = gather_without_metadata(&zookeeper, &controllers, &security).await?.facts;
+        let mut found = [checks::Stage::FirstStart, checks::Stage::Start, checks::Stage::Takeover]
+            .map(|stage| check(stage, &facts))
+            .concat();
+        found.retain(|finding| finding.severity == Severity::Blocker);
         refuse(&found, "this cluster can't be migrated as it is")?;
+        unasked = mention_unasked_brokers(&facts.brokers);
     }
     // The rehearsal ignores access lists, so they are read only for a dump.
     let backup = if dump.is_some() { backup::read(&zookeeper).await? } else { backup::look(&zookeeper).await? };
@@ -76,11 +81,13 @@ async fn until_its_end(args: Args, shell: &Shell) -> VerbResult {
     let memory = report.peak_resident_bytes.map(|peak| format!(", {} MiB of memory", peak >> 20)).unwrap_or_default();
     let seconds: f64 = report.acts.iter().map(|act| act.seconds).sum();
     let outcome = report.lines().into_iter().fold(Outcome::done(), Outcome::say).say(format!(
-        "cluster {} can be migrated: {}, {}, {}; {seconds:.1} s{memory}; nothing would be lost",
+        "{}cluster {} can be migrated: {}, {}, {}; {seconds:.1} s{memory}; nothing would be lost{}",
+        if unasked.is_some() { "the metadata of " } else { "" },
         report.cluster_id,
         counted(report.topics, "topic"),
         counted(report.partitions, "partition"),
-        counted(report.brokers, "broker")
+        counted(report.brokers, "broker"),
+        unasked.as_ref().map(|unasked| format!("; but {unasked}")).unwrap_or_default()
     ));
     Ok(outcome.fields(fields))
 }

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use checks::grouped;
 use chrono::Utc;
 use controller::audit;
 use controller::failure::{Failure, blocking};
-use controller::finding::grouped;
 use metadata_core::image::MetadataImage;
 
 use super::directory;
@@ -92,13 +92,13 @@ fn audit_logs(args: &Args) -> Vec<PathBuf> {
 /// Finds out what to expect of a migration that has not begun.
 async fn before(report: &mut Report, args: &Args, shell: &Shell) -> Result<(), Failure> {
     let known = args.night.known(&args.examined)?;
-    let Examined { zookeeper, cluster, findings, min_in_sync } = preflight::examine(&args.examined, shell).await?;
-    report.cluster_id = cluster.seen.cluster_id.clone();
+    let Examined { zookeeper, cluster, findings } = preflight::examine(&args.examined, shell).await?;
+    report.cluster_id = cluster.summary.cluster_id.clone();
     report.zookeeper = Some(zookeeper.connector.describe());
-    report.plan = Some(Runbook::of(&known.seeing(&cluster, &findings, min_in_sync)));
+    report.plan = Some(Runbook::of(&known.seeing(&cluster, &findings)));
     report.findings = findings;
     // What can't be copied can't be rehearsed either.
-    if args.data_dir.is_some() || cluster.image.is_none() {
+    if args.data_dir.is_some() || cluster.facts.image.is_none() {
         return Ok(());
     }
     let kept = backup::look(&zookeeper).await?;

@@ -166,7 +166,7 @@ async fn all_the_way(lab: &Lab, tools: &Tools, shape: &Shape, crossed: &mut Cros
     let mut broker = KafkaServer::start(spec).await.map_err(failed("the broker does not start in ZooKeeper mode"))?;
 
     let controllers = folder.join("controllers.properties");
-    let mut settings = between.controllers(&config, &address);
+    let mut settings = between.controllers(&config, &address).with(keys::BROKER_FILE, file.display());
     between.add_credentials(&mut settings, &config, &tools.tls);
     settings.write(&controllers).map_err(Failure::unwritten(&controllers))?;
     add_advised_lines(&file, &controllers).await?;
@@ -174,7 +174,7 @@ async fn all_the_way(lab: &Lab, tools: &Tools, shape: &Shape, crossed: &mut Cros
     if crossed.refused.is_some() {
         return Ok(());
     }
-    let mut controller = Controller::start(&folder, &controllers, &between.listener, &file)?;
+    let mut controller = Controller::start(&folder, &controllers, &between.listener)?;
     let crossing = controller.roll(tools, (&file, &changed), &mut broker, crossed).await;
     end(&mut controller.child).await;
     crossing.map_err(|failure| failure.why(tail(&fs::read_to_string(&controller.said).unwrap_or_default(), 5)))
@@ -299,14 +299,13 @@ impl Between {
 }
 
 impl Controller {
-    fn start(folder: &Path, config: &Path, between_brokers: &str, broker_file: &Path) -> Result<Self, Failure> {
+    fn start(folder: &Path, config: &Path, between_brokers: &str) -> Result<Self, Failure> {
         let (data_dir, said) = (folder.join("controller"), folder.join("controller.log"));
         let log = File::create(&said).map_err(Failure::unwritten(&said))?;
         let settings = Properties::new()
             .with(keys::NODE_ID, CONTROLLER)
             .with(keys::LISTENERS, format!("CONTROLLER://localhost:{}", port()?))
-            .with(&keys::relay(between_brokers), format!("{CONTROLLER}@localhost:{}", port()?))
-            .with(keys::BROKER_FILE, broker_file.display());
+            .with(&keys::relay(between_brokers), format!("{CONTROLLER}@localhost:{}", port()?));
         let mut command = controller_command(config, &settings, &data_dir)?;
         let child = command.stdout(Stdio::null()).stderr(log).spawn();
         let child = child.map_err(|error| Failure::failed("can't start the controller").because(&error))?;

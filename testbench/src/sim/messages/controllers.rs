@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use broker_service::channel::{ChannelSecurity, ControllerSettings};
+use broker_service::channel::ChannelSecurity;
 use broker_service::serve::{AdvertisedListener, AmongBrokers, ListenerAmongBrokers};
 use broker_service::wire::ListenerSecurity;
+use checks::ControllerFacts;
 use controller::{Controller, ControllerOptions, DataDir, ServeBrokers};
 use kafka_config::{Properties, SecurityProtocol};
 use metadata_core::contract::MemLog;
@@ -132,11 +133,11 @@ impl Controllers {
                 channel: channel.clone(),
             }),
             channel,
-            agreed: ControllerSettings {
-                inter_broker_listener: LISTENER.into(),
-                listeners: SecurityProtocol::of_number(0).map(|it| (LISTENER.into(), it)).into_iter().collect(),
-                own_listener: "CONTROLLER".into(),
-                ..ControllerSettings::default()
+            facts: ControllerFacts {
+                inter_broker_listener: Some(LISTENER.into()),
+                relays: SecurityProtocol::of_number(0).map(|it| (LISTENER.into(), it)).into_iter().collect(),
+                names_authorizer: true,
+                ..ControllerFacts::default()
             },
         };
         ControllerOptions {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use checks::HOW_TO_RESTORE;
 use controller::failure::Failure;
 use kafka_config::Voters;
 use kafka_config::kraft_mode::removed::{Advice, advice_of_all};
@@ -15,7 +16,7 @@ use store_kraft::log::{BACKUP, DumpedRecord, RecordContent, files_of_whole};
 use super::super::dump_log::record_line;
 use super::{Args, Plan};
 use crate::cli::Outcome;
-use crate::export::{Conversion, HOW_TO_RESTORE};
+use crate::export::Conversion;
 
 /// A log directory, for programs.
 #[derive(Serialize)]

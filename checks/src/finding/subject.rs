@@ -1,4 +1,4 @@
-//! What findings are about, one thing or many.
+//! What findings are about, one subject or many.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,12 +6,12 @@ use std::fmt;
 use metadata_core::id::NodeId;
 use serde::{Serialize, Serializer};
 
-/// How many things are named in full; of more than that, a group has the number.
+/// How many subjects are named in full; of more than that, a group has the number.
 const IN_FULL_MAX: usize = 3;
 
-/// What a finding concerns. Things of one kind are in the order in which people look for them: broker 2 before 10.
+/// What a finding concerns. Subjects of one kind are in the order in which people look for them: broker 2 before 10.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Thing {
+pub enum Subject {
     /// A broker, or something of it that has a name of its own, for example its configuration file.
     Broker {
         /// The broker.
@@ -31,13 +31,13 @@ pub enum Thing {
     Other(String),
 }
 
-impl Thing {
+impl Subject {
     /// Something of a broker that has a name of its own.
     pub fn of_broker(id: NodeId, name: impl Into<String>) -> Self {
         Self::Broker { id, name: name.into() }
     }
 
-    /// What several of them are called. Only things with the same word are grouped.
+    /// What several of them are called. Only subjects with the same word are grouped.
     pub(super) fn plural(&self) -> &'static str {
         match self {
             Self::Broker { .. } => "brokers",
@@ -62,7 +62,7 @@ impl Thing {
     }
 }
 
-impl fmt::Display for Thing {
+impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Topic(name) => write!(f, "topic {name}"),
@@ -71,30 +71,30 @@ impl fmt::Display for Thing {
     }
 }
 
-impl Serialize for Thing {
+impl Serialize for Subject {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
 }
 
-impl From<NodeId> for Thing {
+impl From<NodeId> for Subject {
     fn from(id: NodeId) -> Self {
         Self::of_broker(id, format!("broker {id}"))
     }
 }
 
-/// Names things of one kind: a few in full, and many by their number. Of brokers all ids are there, because that is
+/// Names subjects of one kind: a few in full, and many by their number. Of brokers all ids are there, because that is
 /// short, and because the one that is missing may matter.
-pub fn named(things: &BTreeSet<&Thing>) -> String {
-    if things.len() <= IN_FULL_MAX {
-        return things.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+pub fn named(subjects: &BTreeSet<&Subject>) -> String {
+    if subjects.len() <= IN_FULL_MAX {
+        return subjects.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     }
     let ids: BTreeSet<i32> =
-        things.iter().filter_map(|it| if let Thing::Broker { id, .. } = it { Some(id.0) } else { None }).collect();
-    let plural = things.first().map_or("", |thing| thing.plural());
+        subjects.iter().filter_map(|it| if let Subject::Broker { id, .. } = it { Some(id.0) } else { None }).collect();
+    let plural = subjects.first().map_or("", |subject| subject.plural());
     if ids.is_empty() {
-        let first: Vec<_> = things.iter().take(IN_FULL_MAX).map(|thing| thing.bare()).collect();
-        return format!("{} {plural} ({}, ..)", things.len(), first.join(", "));
+        let first: Vec<_> = subjects.iter().take(IN_FULL_MAX).map(|subject| subject.bare()).collect();
+        return format!("{} {plural} ({}, ..)", subjects.len(), first.join(", "));
     }
     match ids.len() {
         1 => format!("broker {}", ranges(&ids)),

@@ -1,14 +1,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use broker_service::channel::{BrokerSettings, ChannelSecurity, Objection, Unfit, objections};
-use controller::finding::{Severity, grouped};
-use kafka_config::Properties;
-use metadata_core::id::{Position, TimestampMs, TopicId};
-use metadata_core::image::MetadataDelta;
+use broker_service::channel::{BrokerSettings, ChannelSecurity, Followable};
+use checks::{BrokerFile, Code, ControllerFacts, Facts, Finding, Procedure, Severity, check_all, grouped};
+use kafka_config::controller_config::QuorumConfig;
+use kafka_config::{BrokerConfig, Properties};
+use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
-use metadata_core::record::{PartitionRecord, TopicRecord};
-use metadata_core::uuid::Uuid;
 use store_zk::backup::Backup;
 use store_zk::client::config::ZkSettings;
 use store_zk::client::{AclEntry, Permissions, ZkAcl, ZkOp};
@@ -16,9 +14,8 @@ use store_zk::fake::FakeZooKeeper;
 
 use super::*;
 use crate::cli::ZooKeeper;
-use crate::preflight::{Described, look};
 
-const HEALTHY: &str = include_str!("../../../../store-zk/testdata/captured/kafka-3.9.2.jsonl");
+const HEALTHY: &str = include_str!("../../../store-zk/testdata/captured/kafka-3.9.2.jsonl");
 
 /// A ZooKeeper with what a real cluster wrote.
 struct Planted {
@@ -36,15 +33,26 @@ impl Planted {
         Self { zookeeper: ZooKeeper { settings, connector: Arc::new(server.connector()) }, server }
     }
 
+    async fn facts(&self, file: Option<&str>) -> Facts {
+        let files = file.map(broker_file).into_iter().collect();
+        gather(&self.zookeeper, &controllers(""), files, &ChannelSecurity::default()).await.unwrap().facts
+    }
+
     async fn found(&self, file: &str) -> Vec<Finding> {
-        let cluster =
-            look(&self.zookeeper, MetadataVersion::LATEST_PRODUCTION, &ChannelSecurity::default()).await.unwrap();
-        let config = BrokerConfig::parse(file).unwrap();
-        judge(
-            &cluster,
-            &[("server.properties".to_owned(), config)],
-            &Plan { ids: [NodeId(3000)].into(), ..Plan::default() },
-        )
+        check_all(&self.facts(Some(file)).await)
+    }
+}
+
+fn broker_file(text: &str) -> BrokerFile {
+    BrokerFile { name: "server.properties".to_owned(), config: BrokerConfig::parse(text).unwrap() }
+}
+
+/// Controllers with these lines in their file. They do without an authorizer on purpose.
+fn controllers(lines: &str) -> ControllerFacts {
+    let file = Properties::parse(&format!("authorizer.class.name=\n{lines}")).unwrap();
+    ControllerFacts {
+        ids: [NodeId(3000)].into(),
+        ..controller::describe_controllers(&QuorumConfig::of(file).unwrap()).unwrap()
     }
 }
 
@@ -53,8 +61,9 @@ fn codes(found: &[Finding]) -> BTreeSet<Code> {
 }
 
 /// The only findings in the captured cluster, which has them on purpose.
-const OF_HEALTHY: [Code; 6] = [
+const OF_HEALTHY: [Code; 7] = [
     Code::BrokerListOpen,
+    Code::BrokerNotAsked,
     Code::ConfigGone,
     Code::ListenerUnreachable,
     Code::NotCopied,
@@ -100,6 +109,10 @@ async fn each_planted_defect_is_named_by_its_code_and_a_healthy_cluster_by_none(
         (Code::TopicConfigRefused, planted(topic("[0]", still), state(0, "[0]"), config(r#""segment.bytes":"14""#))),
         (Code::ZnodeUnreadable, planted("odd".to_owned(), state(0, "[0]"), config(""))),
         (Code::NotCopied, vec![("/admin/delete_topics/audit-log", String::new())]),
+        (
+            Code::DynamicProtocolMap,
+            vec![("/config/brokers/1", config(r#""listener.security.protocol.map":"PLAINTEXT:PLAINTEXT""#))],
+        ),
         (Code::OldConsumers, vec![("/consumers/billing", String::new())]),
         (Code::ZookeeperShared, vec![("/solr", String::new())]),
         (Code::PartitionOffline, planted(topic("[0]", still), state(-1, "[0]"), config(""))),
@@ -190,63 +203,18 @@ async fn what_others_ran_into_is_found() {
     }
 }
 
-#[test]
-fn topics_without_a_replica_to_spare_are_told_with_their_number_and_that_of_their_brokers() {
-    let image = |topics: &[&[i32]]| {
-        let mut delta = MetadataDelta::new(&MetadataImage::empty());
-        for (at, replicas) in (1..).zip(topics) {
-            let topic_id = TopicId(Uuid::from_u64_pair(1, at));
-            let replicas = replicas.iter().copied().map(NodeId).collect();
-            delta.replay(&TopicRecord { name: format!("t{at}"), topic_id, ..TopicRecord::default() }.into()).unwrap();
-            delta.replay(&PartitionRecord { topic_id, replicas, ..PartitionRecord::default() }.into()).unwrap();
-        }
-        delta.apply(Position::START, TimestampMs(0))
-    };
-    type Row<'a> = (&'a [&'a [i32]], Option<usize>, &'a [(&'a str, &'a str, &'a str)]);
-    let rows: [Row<'_>; 4] = [
-        (&[&[1, 2], &[1, 2, 3]], Some(1), &[]),
-        (&[&[1], &[1, 2], &[1]], None, &[("topic t1, topic t3", "a single replica", "hold back 1 of the brokers")]),
-        (
-            &[&[1, 2], &[2, 3], &[1, 2, 3]],
-            Some(2),
-            &[("topic t1, topic t2", "min.insync.replicas", "hold back 3 of the brokers")],
-        ),
-        (
-            &[&[1], &[2], &[3], &[4], &[5, 6]],
-            Some(2),
-            &[
-                ("4 topics (t1, t2, t3, ..)", "a single replica", "hold back 4 of the brokers"),
-                ("topic t5", "min.insync.replicas", "hold back 2 of the brokers"),
-            ],
-        ),
-    ];
-    for (topics, min_in_sync, expected) in rows {
-        let found = too_few_replicas(&image(topics), min_in_sync, |_| true);
-        let groups = grouped(&found);
-        assert_eq!(groups.len(), expected.len(), "{topics:?}: {groups:?}");
-        for (group, (whom, why, brokers)) in groups.iter().zip(expected) {
-            assert_eq!(group.whom(), *whom);
-            assert!(group.cause.starts_with(why) && group.cause.ends_with(brokers), "{}", group.cause);
-        }
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn the_metadata_version_must_suit_every_broker() {
-    let mut cluster =
-        look(&Planted::healthy().zookeeper, MetadataVersion::LATEST_PRODUCTION, &ChannelSecurity::default())
-            .await
-            .unwrap();
+    let mut facts = Planted::healthy().facts(Some("log.dirs=/nowhere/a,/nowhere/b")).await;
     let fits = MetadataVersion::V3_7_IV2;
-    cluster.not_followable = vec![(NodeId(0), Followable::UpTo(fits)), (NodeId(1), Followable::Never)];
-    let config = BrokerConfig::parse("log.dirs=/nowhere/a,/nowhere/b").unwrap();
-    let configs = [("server.properties".to_owned(), config)];
-    let found = judge(&cluster, &configs, &Plan::default());
+    facts.brokers.followable =
+        [(NodeId(0), Followable::UpTo(fits)), (NodeId(1), Followable::Never), (NodeId(2), Followable::Yes)].into();
+    let found = check_all(&facts);
     let told = |code| found.iter().filter(|it| it.code == code).map(|it| it.remedy.as_str()).collect::<Vec<_>>();
     assert_eq!(told(Code::MetadataVersion), [format!("set zk2kraft.metadata.version={fits} in the controllers' file")]);
     assert_eq!((told(Code::BrokerTooOld).len(), told(Code::BrokerIdGenerated).len()), (1, 1));
-    cluster.metadata_version = MetadataVersion::V3_6_IV1;
-    assert!(judge(&cluster, &configs, &Plan::default()).iter().any(|it| it.cause.contains("several log.dirs")));
+    facts.controllers.metadata_version = MetadataVersion::V3_6_IV1;
+    assert!(check_all(&facts).iter().any(|it| it.cause.contains("several log.dirs")));
 }
 
 #[tokio::test(start_paused = true)]
@@ -261,26 +229,7 @@ async fn settings_of_brokers_are_looked_at_too() {
         Code::BrokerConfigRefused,
     ] {
         let of = found.iter().find(|finding| finding.code == code).unwrap();
-        assert_eq!(of.thing.to_string(), "server.properties");
-    }
-}
-
-#[test]
-fn values_that_a_broker_hides_are_compared_by_its_file_or_named_as_not_compared() {
-    let authorizer = ("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer");
-    let running = BrokerSettings::of([authorizer, ("super.users", "${hidden:value}")]);
-    let described = Described { settings: [(NodeId(0), running)].into(), ..Described::default() };
-    let mut plan = Plan::default();
-    plan.controllers.file = BrokerSettings::of([authorizer, ("super.users", "User:admin;User:controller")]);
-    for (file, expected) in [
-        (None, &[Code::SettingUnverified][..]),
-        (Some("User:admin"), &[]),
-        (Some("User:admin;User:backup"), &[Code::SettingDiffers]),
-    ] {
-        let config = file.map(|users| BrokerConfig::parse(&format!("broker.id=0\nsuper.users={users}")).unwrap());
-        let configs: Vec<_> = config.map(|config| ("server.properties".to_owned(), config)).into_iter().collect();
-        let found = fit::settings(&described, &configs, &plan);
-        assert_eq!(found.iter().map(|it| it.code).collect::<Vec<_>>(), expected, "{file:?}");
+        assert_eq!(of.subject.to_string(), "server.properties");
     }
 }
 
@@ -306,7 +255,7 @@ const UNFIT: [(&str, Code); 9] = [
     ),
     ("security.inter.broker.protocol=SASL_PLAINTEXT", Code::BrokerLogin),
     ("security.inter.broker.protocol=SSL\nssl.client.auth=required", Code::BrokerLogin),
-    ("authorizer.class.name=kafka.security.authorizer.AclAuthorizer", Code::SettingDiffers),
+    ("num.partitions=4", Code::SettingDiffers),
     ("zookeeper.set.acl=true", Code::ZnodesOpen),
     ("max.connections.per.ip.overrides=10.0.0.7:0", Code::ConnectionLimits),
     ("confluent.tier.enable=true", Code::VendorFeature),
@@ -314,43 +263,37 @@ const UNFIT: [(&str, Code); 9] = [
 
 #[tokio::test(start_paused = true)]
 async fn a_broker_that_go_refuses_is_a_blocker_by_its_file_and_by_its_own_word() {
-    let healthy = Planted::healthy();
-    let mut cluster =
-        look(&healthy.zookeeper, MetadataVersion::LATEST_PRODUCTION, &ChannelSecurity::default()).await.unwrap();
+    let healthy = Planted::healthy().facts(None).await;
     for (settings, code) in UNFIT {
-        // With an empty map, every listener is PLAINTEXT.
-        let plan = Plan { protocol_map: Some(String::new()), ..Plan::default() };
-        let config = BrokerConfig::parse(&format!("broker.id=0\n{settings}")).unwrap();
-        cluster.described = Described::default();
-        let by_file = judge(&cluster, &[("server.properties".to_owned(), config.clone())], &plan);
+        // With this map, every listener is PLAINTEXT.
+        let mut facts = Facts {
+            controllers: controllers("listener.security.protocol.map=CONTROLLER:PLAINTEXT"),
+            ..healthy.clone()
+        };
+        facts.brokers.listeners.clear();
+        facts.brokers.files = vec![broker_file(&format!("broker.id=0\n{settings}"))];
+        let by_file = check_all(&facts);
         let found = by_file.iter().find(|it| it.code == code).unwrap_or_else(|| panic!("{settings}: {by_file:#?}"));
-        assert_eq!((found.severity, found.thing.to_string()), (Severity::Blocker, "server.properties".to_owned()));
-        let settings = BrokerSettings::of(config.all());
-        cluster.described.settings = [(NodeId(0), settings.clone()), (NodeId(1), settings)].into();
-        let live = judge(&cluster, &[("server.properties".to_owned(), config)], &plan);
+        assert_eq!((found.severity, found.subject.to_string()), (Severity::Blocker, "server.properties".to_owned()));
+        let settings = BrokerSettings::of(facts.brokers.files[0].config.all());
+        facts.brokers.settings = [(NodeId(0), settings.clone()), (NodeId(1), settings)].into();
+        let live = check_all(&facts);
         let found: Vec<_> = grouped(&live).into_iter().filter(|it| it.code == code).collect();
         assert!(matches!(&found[..], [it] if it.whom() == "broker 0, broker 1"), "told once: {found:#?}");
-        let later = judge(&cluster, &[], &Plan { migration_mode: true, ..plan });
+        facts.controllers.procedure = Procedure::MigrationMode;
         let matters = matches!(code, Code::SettingDiffers | Code::ZnodesOpen | Code::VendorFeature);
-        assert_eq!(codes(&later).contains(&code), matters, "{code:?} with migration settings");
+        assert_eq!(codes(&check_all(&facts)).contains(&code), matters, "{code:?} with migration settings");
     }
-    let denied = Objection { unfit: Unfit::Undescribed, cause: "it says nothing".into(), remedy: "allow it".into() };
-    cluster.described = Described { denied: [(NodeId(0), denied)].into(), ..Described::default() };
-    assert!(codes(&judge(&cluster, &[], &Plan::default())).contains(&Code::DescribeDenied));
     // Its registration is enough once the listener of the controllers is known.
-    for (listener, map, mismatch) in [
-        ("PLAINTEXT", "", false),
-        ("SASL_PLAINTEXT", "", true),
-        ("SASL_PLAINTEXT", "SASL_PLAINTEXT:SASL_PLAINTEXT", false),
+    for (listener, protocol, mismatch) in [
+        ("PLAINTEXT", "PLAINTEXT", false),
+        ("SASL_PLAINTEXT", "PLAINTEXT", true),
+        ("SASL_PLAINTEXT", "SASL_PLAINTEXT", false),
     ] {
-        let (protocol_map, inter_broker_listener) = (Some(map.to_owned()), Some(listener.to_owned()));
-        let found = judge(&cluster, &[], &Plan { protocol_map, inter_broker_listener, ..Plan::default() });
-        assert_eq!(codes(&found).contains(&Code::ListenerMismatch), mismatch, "{listener} {map}: {found:#?}");
-    }
-    for (map, is_open) in [("IN:SASL_SSL", true), ("IN:SASL_SSL,CONTROLLER:PLAINTEXT", false), ("IN:SSL", false)] {
-        let (protocol_map, inter_broker_listener) = (Some(map.to_owned()), Some("IN".to_owned()));
-        let found = judge(&cluster, &[], &Plan { protocol_map, inter_broker_listener, ..Plan::default() });
-        assert_eq!(codes(&found).contains(&Code::ControllerListenerOpen), is_open, "{map}");
+        let file =
+            format!("inter.broker.listener.name={listener}\nlistener.security.protocol.map={listener}:{protocol}");
+        let found = check_all(&Facts { controllers: controllers(&file), ..healthy.clone() });
+        assert_eq!(codes(&found).contains(&Code::ListenerMismatch), mismatch, "{file}: {found:#?}");
     }
 }
 
@@ -368,91 +311,107 @@ async fn who_may_not_write_is_told_who_may() {
     let found = cluster.found("node.id=0").await;
     let denied = found.iter().find(|finding| finding.code == Code::AccessDenied).unwrap();
     assert!(
-        denied.thing.to_string() == "/controller_epoch" && denied.cause.starts_with("only sasl:kafka may write"),
+        denied.subject.to_string() == "/controller_epoch" && denied.cause.starts_with("only sasl:kafka may write"),
         "{denied:?}"
     );
 }
 
 mod on_files {
-    use controller::fit::{check_fit, check_lists};
-    use metadata_core::image::MetadataImage;
+    use checks::{Stage, check};
+    use controller::{Controller, ControllerOptions, DataDir, describe_controller};
+    use kafka_config::controller_config::ControllerConfig;
 
     use super::*;
-    use crate::cli::ZooKeeperArgs;
 
-    /// Controllers with each of these files, beside each cluster that was captured, with each of these settings on its brokers.
-    #[tokio::test(start_paused = true)]
-    async fn no_cluster_passes_that_is_refused_before_the_claim() {
+    /// Starts a real controller with each file beside each captured cluster. `check` is only given what all controllers' files share.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn whatever_keeps_a_controller_from_starting_was_named_before() {
         let folder = tempfile::tempdir().unwrap();
         let login = folder.path().join("login");
         std::fs::write(&login, "username=kafka\npassword=p\n").unwrap();
-        let login = format!("zookeeper.auth.sasl.file={}", login.display());
-        let authorizer = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer";
+        let login = format!("zookeeper.auth.sasl.file={}\n", login.display());
+        let authorizer = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer\n";
+        let lenient = format!("{authorizer}super.users=User:ANONYMOUS\n");
+        let users = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\n\
+            listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
+            username=\"c\" password=\"p\" user_c=\"p\";\n";
         let files = [
             String::new(),
-            format!("{login}\n{authorizer}\n"),
-            format!("{login}\n{authorizer}\nzookeeper.set.acl=true\n"),
-            format!(
-                "{authorizer}\nlistener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT\n"
-            ),
-            format!(
-                "{authorizer}\nlistener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,\
-                 CONTROLLER:PLAINTEXT\n"
-            ),
+            format!("{authorizer}super.users=User:admin"),
+            format!("{authorizer}super.users=User:admin\n{users}"),
+            format!("{lenient}{login}"),
+            format!("{lenient}{login}zookeeper.set.acl=true"),
+            format!("{lenient}listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"),
+            format!("{lenient}listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
+            format!("{lenient}{users}zk2kraft.quorum.voters=3000@192.0.2.1:1"),
         ];
         let captured = concat!(env!("CARGO_MANIFEST_DIR"), "/../store-zk/testdata/captured");
-        let captured = std::fs::read_dir(captured).unwrap().map(|entry| entry.unwrap().path());
-        let captured: Vec<_> = captured.filter(|path| path.extension().is_some_and(|it| it == "jsonl")).collect();
-        let (mut refused, mut fit) = (0, 0);
-        for (at, text) in files.iter().enumerate() {
-            let file = folder.path().join(format!("controllers-{at}"));
-            std::fs::write(&file, format!("zookeeper.connect=fake:1\n{text}")).unwrap();
-            let file = ZooKeeperArgs { zookeeper_config: Some(file), ..ZooKeeperArgs::default() };
-            let plan = Plan::read(&file).unwrap();
-            let own = "process.roles=controller\nnode.id=3000\nlog.dirs=d\nlisteners=CONTROLLER://c:1\nzk2kraft.relay.plaintext=3000@localhost:2";
-            let own = Properties::parse(&format!("{}{own}", file.properties().unwrap().text())).unwrap();
-            let started = controller::ControllerOptions::from_config(
-                &kafka_config::controller_config::ControllerConfig::of(own).unwrap(),
-            )
-            .unwrap()
-            .brokers;
-            let (does_not_start, agreed) = (started.is_none(), started.map(|it| it.agreed).unwrap_or_default());
-            for path in &captured {
-                let backup = Backup::parse(&std::fs::read_to_string(path).unwrap()).unwrap();
-                let connector = Arc::new(FakeZooKeeper::holding(&backup).connector().as_superuser());
-                let zookeeper = ZooKeeper { settings: file.settings().unwrap().unwrap(), connector };
-                let version = MetadataVersion::LATEST_PRODUCTION;
-                let mut cluster = look(&zookeeper, version, &ChannelSecurity::default()).await.unwrap();
-                let image = MetadataImage::empty();
-                let kept_out = check_fit(&image, &zookeeper.connector, &zookeeper.settings, &agreed).await.is_err()
-                    || check_lists(zookeeper.connector.as_ref(), &zookeeper.settings).await.is_err();
-                // The last one stands for a broker that did not send its settings.
-                let described = UNFIT.map(|(settings, _)| Some(settings)).into_iter().chain([Some(""), None]);
-                for settings in described {
-                    let broker = settings.map(|it| BrokerSettings::of(BrokerConfig::parse(it).unwrap().all()));
-                    let unfit = broker.as_ref().is_some_and(|broker| !objections(broker, &agreed).is_empty());
-                    let is_refused = does_not_start || kept_out || unfit;
-                    cluster.described.settings = broker.map(|broker| (NodeId(0), broker)).into_iter().collect();
-                    let found = judge(&cluster, &[], &plan);
-                    let passes = found.iter().all(|it| it.severity != Severity::Blocker);
-                    assert!(!(passes && is_refused), "{}, {settings:?}, beside {text}", path.display());
-                    *(if is_refused { &mut refused } else { &mut fit }) += 1;
-                }
+        let (mut refusals, mut starts) = (BTreeSet::new(), 0);
+        for (at, (lines, name)) in
+            files.iter().flat_map(|it| ["kafka-3.9.2", "kafka-3.9.2-secure"].map(|name| (it, name))).enumerate()
+        {
+            let backup = Backup::parse(&std::fs::read_to_string(format!("{captured}/{name}.jsonl")).unwrap()).unwrap();
+            let relay = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+            let shared = format!("zookeeper.connect=fake:1\nzk2kraft.relay.plaintext=3000@{relay}\n{lines}\n");
+            let data_dir = folder.path().join(at.to_string());
+            let own = format!(
+                "process.roles=controller\nnode.id=3000\nlisteners=CONTROLLER://127.0.0.1:0\nlog.dirs={}",
+                data_dir.display()
+            );
+            let config = ControllerConfig::of(Properties::parse(&[&shared[..], &own].concat()).unwrap()).unwrap();
+            let connector = Arc::new(FakeZooKeeper::holding(&backup).connector().as_superuser());
+            let options = ControllerOptions { connector, ..ControllerOptions::from_config(&config).unwrap() };
+
+            let zookeeper = ZooKeeper { settings: options.settings.clone(), connector: Arc::clone(&options.connector) };
+            let planned =
+                controller::describe_controllers(&QuorumConfig::of(Properties::parse(&shared).unwrap()).unwrap())
+                    .unwrap();
+            let cluster = gather(&zookeeper, &planned, Vec::new(), &ChannelSecurity::default()).await.unwrap();
+            let mut named = check_all(&cluster.facts);
+            named.retain(|finding| finding.severity == Severity::Blocker);
+
+            let launch =
+                check(Stage::Launch, &Facts { controllers: describe_controller(&config).unwrap(), ..Facts::default() });
+            let started = async {
+                controller::failure::refuse(&launch, "")?;
+                let data_dir =
+                    DataDir::prepared(data_dir, NodeId(3000), cluster.summary.cluster_id, options.metadata_version)
+                        .await?;
+                Controller::start(options, data_dir).await?.stop().await
+            };
+            let Err(failure) = started.await else {
+                starts += 1;
+                continue;
+            };
+            assert!(!failure.reasons().is_empty(), "{failure}");
+            for reason in failure.reasons() {
+                // The controller reads only some access lists at its start, so it may name other znodes.
+                let finding = named.iter().find(|finding| reason.ends_with(&finding.cause));
+                refusals.insert(finding.unwrap_or_else(|| panic!("{name} beside {lines}: {reason}")).code.name());
             }
         }
-        assert!(refused > 0 && fit > 0, "{refused} refused, {fit} fit");
+        let expected = [
+            "ACCESS_DENIED",
+            "AUTHORIZER_MISSING",
+            "CONTROLLER_LISTENER_OPEN",
+            "CONTROLLER_NOT_SUPER_USER",
+            "LISTENER_MISMATCH",
+            "QUORUM_OPEN",
+            "ZNODES_OPEN",
+        ];
+        assert!(refusals == expected.into() && starts > 0, "{refusals:?}, {starts} starts");
     }
 
     #[tokio::test]
     async fn directories_of_a_broker_are_held_against_the_metadata() {
         let cluster = Planted::healthy();
         let found =
-            look(&cluster.zookeeper, MetadataVersion::LATEST_PRODUCTION, &ChannelSecurity::default()).await.unwrap();
-        let image = found.image.as_ref().unwrap();
+            gather(&cluster.zookeeper, &controllers(""), Vec::new(), &ChannelSecurity::default()).await.unwrap();
+        let image = found.facts.image.as_ref().unwrap();
         let on_1 = image.topics().all_partitions().find(|(_, it)| it.replicas.contains(&NodeId(1))).unwrap().0;
         let replica = format!("{}-{}", image.topics().name(on_1.topic_id).unwrap(), on_1.partition);
         let logs = tempfile::tempdir().unwrap();
-        let properties = format!("version=0\nbroker.id=1\ncluster.id={}\n", found.seen.cluster_id);
+        let properties = format!("version=0\nbroker.id=1\ncluster.id={}\n", found.summary.cluster_id);
         std::fs::write(logs.path().join("meta.properties"), properties).unwrap();
         for replica in [replica.as_str(), "nobody-0"] {
             std::fs::create_dir(logs.path().join(replica)).unwrap();
@@ -464,8 +423,9 @@ mod on_files {
             (Code::StrayReplica, "nobody-0", "delete it afterwards"),
             (Code::StrayReplica, "topic nobody", "zk2kraft restore"),
         ] {
-            let is_meant =
-                |it: &&Finding| it.code == code && it.thing.to_string().ends_with(thing) && it.remedy.contains(remedy);
+            let is_meant = |it: &&Finding| {
+                it.code == code && it.subject.to_string().ends_with(thing) && it.remedy.contains(remedy)
+            };
             assert!(of_1.iter().any(|it| is_meant(&it)), "{code:?} {thing}: {of_1:#?}");
         }
         let of_2 = codes(&cluster.found(&file(2)).await);

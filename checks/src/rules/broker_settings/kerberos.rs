@@ -1,15 +1,18 @@
 //! Whether the controllers would check Kerberos tickets as a broker does: at each listener where they pass for one, and
 //! at their own.
 
-use super::{
-    BrokerSettings, ControllerSettings, GSSAPI, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS, key_at,
-};
+use broker_service::channel::keys::{KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS};
+use broker_service::channel::{BrokerSettings, key_at};
+use broker_service::kerberos::GSSAPI;
+
+use super::Fault;
+use crate::ControllerFacts;
 
 const FILE: &str = "the controllers' configuration file";
 
 /// Cause and remedy of the first difference.
-pub(super) fn differs(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
-    let mut with_sasl = controllers.listeners.keys().filter(|it| has_sasl(broker, it));
+pub(super) fn differs(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+    let mut with_sasl = controllers.relays.keys().filter(|it| has_sasl(broker, it));
     with_sasl
         .find_map(|listener| differs_at(listener, broker, controllers))
         .or_else(|| own_differs(broker, controllers))
@@ -24,7 +27,7 @@ fn has_kerberos(broker: &BrokerSettings, listener: &str) -> bool {
     mechanisms.split(',').any(|it| it.trim() == GSSAPI)
 }
 
-fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
+fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
     let module = key_at(listener, "gssapi.sasl.jaas.config");
     let ours = controllers.kerberos.get(listener).map(|service| service.name());
     Some(match (has_kerberos(broker, listener), ours) {
@@ -47,19 +50,14 @@ fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerS
 
 /// The controllers' own listener, which Kafka's controllers inherit, must name users as the one between brokers does. With
 /// the rule `DEFAULT`, for example, `kafka/HOST` of every host in the realm would be the super user `kafka`.
-fn own_differs(broker: &BrokerSettings, controllers: &ControllerSettings) -> Option<(String, String)> {
+fn own_differs(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
     let (between, own) = (broker.inter_broker_listener(), &controllers.own_listener);
     let both = controllers.kerberos.contains_key(own) && has_sasl(broker, &between) && has_kerberos(broker, &between);
     both.then(|| rules_differ(broker, &between, controllers, own)).flatten()
 }
 
 /// Compares the broker's listener `theirs` with the controllers' listener `ours`.
-fn rules_differ(
-    broker: &BrokerSettings,
-    theirs: &str,
-    controllers: &ControllerSettings,
-    ours: &str,
-) -> Option<(String, String)> {
+fn rules_differ(broker: &BrokerSettings, theirs: &str, controllers: &ControllerFacts, ours: &str) -> Option<Fault> {
     let rules = |settings: &BrokerSettings, listener| {
         let rules = settings.at(listener, KERBEROS_RULES).unwrap_or("DEFAULT");
         rules.split(',').map(str::trim).collect::<Vec<_>>().join(",")
@@ -75,9 +73,9 @@ fn rules_differ(
 
 #[cfg(test)]
 mod tests {
-    use super::super::{BETWEEN_BROKERS, PROTOCOL_MAP};
     use super::*;
-    use crate::kerberos::{KerberosService, KeytabLogin};
+    use broker_service::channel::keys::{BETWEEN_BROKERS, PROTOCOL_MAP};
+    use broker_service::kerberos::{KerberosService, KeytabLogin};
 
     fn at(listener: &str, name: &str) -> (String, KerberosService) {
         let login = KeytabLogin { principal: format!("{name}/one"), keytab: "keytab".into(), krb5_conf: None };
@@ -96,7 +94,7 @@ mod tests {
             (&[(KERBEROS_RULES, r"RULE:[1:$1](a\.b), DEFAULT")], Some("kafka"), Some(r"=RULE:[1:$1](a\\.b),DEFAULT")),
         ] {
             let kerberos = service.iter().map(|name| at("IN", name)).collect();
-            let controllers = ControllerSettings { kerberos, ..ControllerSettings::default() };
+            let controllers = ControllerFacts { kerberos, ..ControllerFacts::default() };
             match (differs_at("IN", &BrokerSettings::of(settings.iter().copied()), &controllers), expected) {
                 (None, None) => {}
                 (Some((_, remedy)), Some(part)) => assert!(remedy.contains(part), "{remedy}"),
@@ -117,11 +115,11 @@ mod tests {
             ("IN:SSL", "OWN", &of_in, false),
         ] {
             let broker = BrokerSettings::of([(BETWEEN_BROKERS, "IN"), (PROTOCOL_MAP, map), (KERBEROS_RULES, RULE)]);
-            let controllers = ControllerSettings {
+            let controllers = ControllerFacts {
                 own_listener: "OWN".to_owned(),
                 kerberos: [at(with_keytab, "kafka")].into(),
                 file: BrokerSettings::of([(written, RULE)]),
-                ..ControllerSettings::default()
+                ..ControllerFacts::default()
             };
             let remedy = differs(&broker, &controllers).map(|(_, remedy)| remedy);
             let expected = is_refused.then(|| format!("write {of_own}={RULE} into {FILE}"));

@@ -1,0 +1,289 @@
+//! What the rules are told. A step gathers what the rules of its stage read, and leaves the rest empty.
+//!
+//! What could not be found out is a fact too, such as [`BrokerFacts::not_asked`], and has its own finding.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use broker_service::Principal;
+use broker_service::channel::{BrokerSettings, Followable};
+use broker_service::decide::authorize::Authorizer;
+use broker_service::kerberos::KerberosService;
+use kafka_config::cluster_settings::ClusterSettings;
+use kafka_config::{BrokerConfig, SecurityProtocol};
+use metadata_core::brokers::BrokerPresence;
+use metadata_core::id::{NodeId, Offset};
+use metadata_core::image::MetadataImage;
+use metadata_core::metadata_version::MetadataVersion;
+use store_zk::access_lists::AccessLists;
+use store_zk::import::{Problem, Warning};
+
+use crate::Subject;
+
+/// Everything that is known of a cluster and its controllers.
+#[derive(Debug, Clone, Default)]
+pub struct Facts {
+    /// The controllers, which need not run yet.
+    pub controllers: ControllerFacts,
+    /// What ZooKeeper shows beside the metadata.
+    pub zookeeper: ZooKeeperFacts,
+    /// The brokers.
+    pub brokers: BrokerFacts,
+    /// The metadata; `None` if it was not read, or can't be copied.
+    pub image: Option<MetadataImage>,
+    /// The brokers' log directories that are on this machine, compared with the metadata.
+    pub log_directories: LogDirectoryFacts,
+}
+
+/// How the brokers get to KRaft mode.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Procedure {
+    /// They are taken over as they are, and restarted once.
+    #[default]
+    OneRestart,
+    /// They get migration settings first.
+    MigrationMode,
+    /// The controllers serve no brokers.
+    Unserved {
+        /// Whether the operator has said that this is intended.
+        is_accepted: bool,
+    },
+}
+
+/// What the controllers' file says. The default is that of an empty one.
+#[derive(Debug, Clone)]
+pub struct ControllerFacts {
+    /// Their ids.
+    pub ids: BTreeSet<NodeId>,
+    /// How they treat the brokers.
+    pub procedure: Procedure,
+    /// The metadata version with which the migration begins.
+    pub metadata_version: MetadataVersion,
+    /// The listener at which brokers reach them, in upper case; `None` while it is not chosen, and then each broker's own counts.
+    pub inter_broker_listener: Option<String>,
+    /// The protocols of their relays, by the name of the brokers' listener in upper case. While there are none,
+    /// [`Procedure::OneRestart`] is judged as if there were one for the listener between brokers.
+    pub relays: BTreeMap<String, SecurityProtocol>,
+    /// The name of their own listener, in upper case.
+    pub own_listener: String,
+    /// The listeners for which they have a keytab, by name in upper case.
+    pub kerberos: BTreeMap<String, KerberosService>,
+    /// The listeners whose keytab did not open a ticket from the KDC, each with the reason.
+    pub refused_keytabs: BTreeMap<String, String>,
+    /// The hosts at which brokers find them, each with its addresses. Empty if they are not known yet.
+    pub hosts: BTreeMap<String, Vec<IpAddr>>,
+    /// The addresses at which they listen for each other without TLS, although the file does not ask for that.
+    pub unprotected_peer_addresses: BTreeSet<String>,
+    /// The settings in their file that brokers have too.
+    pub file: BrokerSettings,
+    /// The settings in the file of any one broker, which stand for the values that running brokers hide; empty without such a file.
+    pub broker_file: ClusterSettings,
+    /// Their authorizer, if they have one.
+    pub authorizer: Option<Authorizer>,
+    /// Whether the file has `authorizer.class.name`, perhaps without a value.
+    pub names_authorizer: bool,
+    /// The user as which Kafka's controllers will log in at each other, or why there is none; `None` if that is not known.
+    pub principal: Option<Result<Principal, String>>,
+    /// What could not be tried on this machine, such as a keytab that is elsewhere: its name, and the reason.
+    pub unchecked: BTreeMap<String, String>,
+}
+
+impl Default for ControllerFacts {
+    fn default() -> Self {
+        Self {
+            ids: BTreeSet::new(),
+            procedure: Procedure::default(),
+            metadata_version: MetadataVersion::LATEST_PRODUCTION,
+            inter_broker_listener: None,
+            relays: BTreeMap::new(),
+            own_listener: "CONTROLLER".to_owned(),
+            kerberos: BTreeMap::new(),
+            refused_keytabs: BTreeMap::new(),
+            hosts: BTreeMap::new(),
+            unprotected_peer_addresses: BTreeSet::new(),
+            file: BrokerSettings::default(),
+            broker_file: ClusterSettings::default(),
+            authorizer: None,
+            names_authorizer: false,
+            principal: None,
+            unchecked: BTreeMap::new(),
+        }
+    }
+}
+
+impl ControllerFacts {
+    /// The protocol that they use at a listener with this name.
+    pub fn protocol_at(&self, listener: &str) -> SecurityProtocol {
+        self.relays.get(listener).copied().or(self.file.protocol_of(listener)).unwrap_or(SecurityProtocol::PLAINTEXT)
+    }
+}
+
+/// What ZooKeeper shows beside the metadata.
+#[derive(Debug, Clone, Default)]
+pub struct ZooKeeperFacts {
+    /// Whether another migration is under way, or has left traces.
+    pub traces: MigrationTraces,
+    /// The names in `/brokers/ids` that belong to a session. Kafka's are numbers.
+    pub alive: Vec<String>,
+    /// The names there that belong to none.
+    pub ownerless: Vec<String>,
+    /// The registrations there.
+    pub registrations: BTreeMap<NodeId, BrokerPresence>,
+    /// A summary of the access lists of the znodes.
+    pub access_lists: AccessLists,
+    /// Any one resource that has Kafka's access control entries, if there is one.
+    pub guarded_resource: Option<String>,
+    /// The znodes that can't be copied, with the reasons.
+    pub problems: Vec<Problem>,
+    /// What can't be copied exactly as it is.
+    pub warnings: Vec<Warning>,
+    /// Znodes that are not Kafka's, which means that other programs use this ZooKeeper.
+    pub foreign_znodes: Vec<String>,
+    /// Groups of consumers that keep their offsets in ZooKeeper.
+    pub old_consumers: Vec<String>,
+}
+
+/// The holder of the controller role in ZooKeeper.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ControllerRole {
+    /// A broker, as without a migration.
+    Broker(NodeId),
+    /// A KRaft controller, as during a migration.
+    KRaft(NodeId),
+    /// None: the znode names this id, but belongs to no session.
+    Orphaned(NodeId),
+}
+
+/// The state of `/migration`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum MarkerState {
+    /// It doesn't exist, or has no data, because the tool for ZooKeeper's access lists creates it like that
+    /// (KAFKA-19480).
+    #[default]
+    None,
+    /// A KRaft controller began a migration and copied nothing.
+    Begun,
+    /// The metadata was copied into a log, up to this offset.
+    Copied(Offset),
+    /// It can't be understood, for this reason.
+    Unreadable(String),
+}
+
+/// Whether a migration of this cluster is under way, or has left traces.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MigrationTraces {
+    /// The holder of the controller role; `None` if there is none.
+    pub role: Option<ControllerRole>,
+    /// The trace of a migration, past or under way.
+    pub marker: MarkerState,
+}
+
+/// The mode in which a broker runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BrokerMode {
+    /// On ZooKeeper, without migration settings.
+    ZooKeeper,
+    /// On ZooKeeper, with migration settings.
+    Migration,
+    /// Without ZooKeeper.
+    KRaft,
+}
+
+/// What is known of the brokers.
+#[derive(Debug, Clone, Default)]
+pub struct BrokerFacts {
+    /// The brokers that run.
+    pub running: BTreeSet<NodeId>,
+    /// Their modes, as far as the log or they themselves show them. Any other has the mode that the [`Procedure`] begins with.
+    pub modes: BTreeMap<NodeId, BrokerMode>,
+    /// The protocol of each listener that those in ZooKeeper mode have registered.
+    pub listeners: BTreeMap<NodeId, BTreeMap<String, SecurityProtocol>>,
+    /// The settings of those that have answered.
+    pub settings: BTreeMap<NodeId, BrokerSettings>,
+    /// Those that refuse to show their settings, with their words.
+    pub denied: BTreeMap<NodeId, String>,
+    /// Those that could not be asked, with the reason.
+    pub not_asked: BTreeMap<NodeId, String>,
+    /// Listeners that can't be connected to from here: the broker, the address, and the reason.
+    pub unreachable: Vec<(NodeId, String, String)>,
+    /// Whether brokers in KRaft mode could replicate from each, as far as they have answered.
+    pub followable: BTreeMap<NodeId, Followable>,
+    /// The dynamic `listener.security.protocol.map` of those that have one.
+    pub dynamic_protocol_maps: BTreeMap<NodeId, String>,
+    /// Their configuration files, as far as they are known.
+    pub files: Vec<BrokerFile>,
+}
+
+/// A broker's configuration file.
+#[derive(Debug, Clone)]
+pub struct BrokerFile {
+    /// What the operator calls it, usually its path.
+    pub name: String,
+    /// Its content.
+    pub config: BrokerConfig,
+}
+
+impl BrokerFile {
+    /// The file as something of its broker, if it has the id.
+    pub(crate) fn subject(&self) -> Subject {
+        self.config.id().map_or_else(|| Subject::File(self.name.clone()), |id| Subject::of_broker(id, &self.name))
+    }
+}
+
+impl BrokerFacts {
+    /// Notes the listeners in these registrations.
+    pub fn add_listeners(&mut self, registrations: &BTreeMap<NodeId, BrokerPresence>) {
+        for (id, broker) in registrations {
+            let known = broker
+                .endpoints
+                .iter()
+                .filter_map(|(name, it)| Some((name.clone(), it.security_protocol.parse().ok()?)));
+            self.listeners.insert(*id, known.collect());
+        }
+    }
+
+    /// Notes how a broker has answered the question for its settings: as `broker_service::channel::describe_broker` returns it.
+    pub fn add_answer(&mut self, id: NodeId, answer: Result<Result<BrokerSettings, String>, String>) {
+        match answer {
+            Ok(Ok(settings)) => drop(self.settings.insert(id, settings)),
+            Ok(Err(denial)) => drop(self.denied.insert(id, denial)),
+            Err(reason) => drop(self.not_asked.insert(id, reason)),
+        }
+    }
+
+    /// The file of a broker, if it is known.
+    pub fn file_of(&self, id: NodeId) -> Option<&BrokerConfig> {
+        self.files.iter().map(|file| &file.config).find(|config| config.id() == Some(id))
+    }
+
+    /// The highest `min.insync.replicas` in their answers and files.
+    pub fn min_in_sync(&self) -> Option<usize> {
+        let in_files = self.files.iter().filter_map(|file| file.config.min_in_sync());
+        self.settings.values().filter_map(BrokerSettings::min_in_sync).chain(in_files).max()
+    }
+
+    /// The settings of each broker that has answered, and of each file that belongs to none of those.
+    pub(crate) fn known_settings(&self) -> impl Iterator<Item = (Subject, Option<NodeId>, BrokerSettings)> {
+        let live = self.settings.iter().map(|(id, settings)| (Subject::from(*id), Some(*id), settings.clone()));
+        let others =
+            self.files.iter().filter(|file| file.config.id().is_none_or(|id| !self.settings.contains_key(&id)));
+        live.chain(others.map(|file| (file.subject(), file.config.id(), BrokerSettings::of(file.config.all()))))
+    }
+}
+
+/// What the comparison of log directories with the metadata has shown.
+#[derive(Debug, Clone, Default)]
+pub struct LogDirectoryFacts {
+    /// The brokers' files with a directory that can't be read, each with the reason.
+    pub unreadable: Vec<(String, String)>,
+    /// Why a broker in KRaft mode would not start on them.
+    pub problems: Vec<String>,
+    /// Directories that no broker has used yet: what is missing, and how to add it.
+    pub unprepared: Vec<(String, String)>,
+    /// The paths of replicas that lack `partition.metadata`.
+    pub without_topic_id: Vec<String>,
+    /// The paths of replicas that the metadata does not have.
+    pub strays: Vec<String>,
+    /// Their topics, if the metadata has nothing of them at all.
+    pub lost_topics: BTreeSet<String>,
+}

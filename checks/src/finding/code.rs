@@ -1,0 +1,236 @@
+//! The codes of findings.
+
+use serde::{Serialize, Serializer};
+
+/// What a finding means for the migration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// The migration can't begin, or would break something, until this is fixed.
+    Blocker,
+    /// The migration can go on, but this may surprise an operator or a client.
+    Warning,
+    /// Worth knowing.
+    Note,
+}
+
+impl Severity {
+    /// The name as it is printed.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Blocker => "blocker",
+            Self::Warning => "warning",
+            Self::Note => "note",
+        }
+    }
+}
+
+macro_rules! codes {
+    ($($name:ident = $text:literal, $severity:ident, $meaning:literal;)+) => {
+        /// The kind of a finding, with a stable name. The order is that of their weight.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Code {
+            $(#[doc = $meaning] $name),+
+        }
+
+        impl Code {
+            /// All codes.
+            pub const ALL: &'static [Self] = &[$(Self::$name),+];
+
+            /// The stable name.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Self::$name => $text),+
+                }
+            }
+
+            /// What it means, in Markdown.
+            pub fn meaning(self) -> &'static str {
+                match self {
+                    $(Self::$name => $meaning),+
+                }
+            }
+
+            /// How much such a finding matters.
+            pub fn severity(self) -> Severity {
+                match self {
+                    $(Self::$name => Severity::$severity),+
+                }
+            }
+        }
+    };
+}
+
+// What hurts most comes first, because findings are shown in this order: losses of messages, metadata or protection,
+// then what keeps the migration from going on, then what keeps a broker from starting.
+codes! {
+    TopicIdMissing = "TOPIC_ID_MISSING", Blocker,
+        "a replica without `partition.metadata`: a broker in KRaft mode would set its messages aside \
+         (`NAME.ID-stray`) and begin without any";
+    BrokerProtocol = "BROKER_PROTOCOL", Blocker,
+        "`inter.broker.protocol.version` is below 3.0: brokers and the log would assign the same producer ids, **and \
+         acknowledged messages would be lost**";
+    MigrationLeft = "MIGRATION_LEFT", Blocker,
+        "`/migration` is left from an earlier migration. Controllers would assume that the copy is done, and \
+         overwrite your metadata with their own";
+    VendorFeature = "VENDOR_FEATURE", Blocker,
+        "Confluent Server's tiered storage, placement constraints or observers, which Apache Kafka lacks: older \
+         messages could not be read, or no broker could be restarted";
+    SettingDiffers = "SETTING_DIFFERS", Blocker,
+        "the controllers' file lacks a setting of the brokers that controllers act on, or has another value: for \
+         example, new topics would get a single replica. The finding has the lines to add; see docs/settings.md";
+    SettingUnverified = "SETTING_UNVERIFIED", Blocker,
+        "running brokers hide the value of a setting such as `super.users`, so the controllers can't compare it with \
+         theirs. Name a copy of a broker's file in `zk2kraft.brokers.config`; see docs/settings.md";
+    AuthorizerMissing = "AUTHORIZER_MISSING", Blocker,
+        "the cluster has access control entries, and the controllers' file does not say which authorizer enforces \
+         them, so any client could do anything through a controller";
+    BrokersDisagree = "BROKERS_DISAGREE", Blocker,
+        "brokers have different values of a setting that controllers act on. Make them the same, or choose the \
+         controllers' value and accept it by name; see docs/settings.md";
+    PluginNotLoaded = "PLUGIN_NOT_LOADED", Blocker,
+        "brokers have a policy or a quota callback, which zk2kraft's controllers can't load. You may accept by name \
+         that it lapses from the takeover until the hand-over; see docs/settings.md";
+    ZnodesOpen = "ZNODES_OPEN", Blocker,
+        "only the brokers can change their znodes (`zookeeper.set.acl`), and the controllers' file lacks that \
+         setting: SCRAM credentials and everything else created from then on would be open to every client of \
+         ZooKeeper";
+    ConnectionLimits = "CONNECTION_LIMITS", Blocker,
+        "a broker keeps hosts out with a limit of 0 in `max.connections.per.ip` or its overrides, and they could \
+         reach the cluster through a controller: add the lines that the finding names to the controllers' file, and \
+         run it again, because brokers may have different lists. Or the brokers limit every address to fewer than \
+         4,000 connections, which a controller may need for its clients: raise the limit for the controllers' \
+         addresses, which needs no restart. Until the controllers' file names those addresses, any address with such \
+         a limit passes";
+    MigrationUnderWay = "MIGRATION_UNDER_WAY", Blocker,
+        "a KRaft controller is already active in this cluster";
+    BrokerAbsent = "BROKER_ABSENT", Blocker,
+        "a broker has replicas and is not running: the migration would wait for it forever";
+    Orphaned = "ORPHANED", Blocker,
+        "a broker's registration, or the controller's role, belongs to no session, because it came with a backup or a \
+         copy";
+    RegistrationUnreadable = "REGISTRATION_UNREADABLE", Blocker,
+        "a broker's registration can't be read, so its address is unknown";
+    ZnodeUnreadable = "ZNODE_UNREADABLE", Blocker,
+        "a znode that can't be copied as it is";
+    AccessDenied = "ACCESS_DENIED", Blocker,
+        "ZooKeeper's access lists would not let the controllers write, with the credentials that this command has";
+    BrokerTooOld = "BROKER_TOO_OLD", Blocker,
+        "the broker's release is too old to work with KRaft controllers: upgrade it first";
+    BrokerLogin = "BROKER_LOGIN", Blocker,
+        "a listener has Kerberos, and the controllers' file lacks a keytab or the same rules (docs/kerberos.md) for \
+         it. Or brokers authenticate to each other with a mechanism or a `principal.builder.class` that is not \
+         Kafka's own: migration mode (docs/migration-mode.md) works. Or with certificates, alone or in addition to \
+         SASL, and the controllers' file lacks their `ssl.client.auth`";
+    AuthorizerUnknown = "AUTHORIZER_UNKNOWN", Blocker,
+        "an authorizer that keeps its own rules, for example Ranger's: zk2kraft's controllers support only Kafka's \
+         access control entries";
+    ControlPlaneListener = "CONTROL_PLANE_LISTENER", Blocker,
+        "brokers with `control.plane.listener.name` would look for the controller at that listener, and not find it";
+    ListenerMismatch = "LISTENER_MISMATCH", Blocker,
+        "`listener.security.protocol.map` in the controllers' file has another protocol for a listener than the \
+         brokers have, or none";
+    ControllerListenerOpen = "CONTROLLER_LISTENER_OPEN", Blocker,
+        "brokers authenticate to each other, but `listener.security.protocol.map` in the controllers' file does not \
+         say how their own listener, `CONTROLLER`, is secured. If you give it another name, list both";
+    QuorumOpen = "QUORUM_OPEN", Blocker,
+        "brokers must log in at the controllers, but the controllers would connect to each other without TLS, so any \
+         client that reaches that port could read the log with its secrets";
+    ControllerNotSuperUser = "CONTROLLER_NOT_SUPER_USER", Blocker,
+        "the user with which brokers and Kafka's controllers would log in at the controllers' listener is missing, or \
+         is not among the `super.users`. The first broker that is restarted would exit, and Kafka's controllers could \
+         elect no leader";
+    BrokersUnserved = "BROKERS_UNSERVED", Blocker,
+        "brokers run, and the controller's file has no `listeners`, so they would be left without a controller";
+    DescribeDenied = "DESCRIBE_DENIED", Blocker,
+        "a broker does not show its settings to the controllers' user, which needs `DescribeConfigs` on the cluster";
+    MetadataVersion = "METADATA_VERSION", Blocker,
+        "the version with which the migration is to begin is too new for a broker's release, or too old for its \
+         several log directories";
+    NodeIdTaken = "NODE_ID_TAKEN", Blocker,
+        "a controller would have the id of a broker";
+    BrokerConfigRefused = "BROKER_CONFIG_REFUSED", Blocker,
+        "the broker would not start in KRaft mode, because Kafka would refuse its configuration";
+    TopicConfigRefused = "TOPIC_CONFIG_REFUSED", Blocker,
+        "Kafka 4 brokers refuse to start with this topic config, for example `segment.bytes` below 1 MiB";
+    LogDirectory = "LOG_DIRECTORY", Blocker,
+        "a log directory with which a broker in KRaft mode refuses to start";
+    BrokerListOpen = "BROKER_LIST_OPEN", Warning,
+        "brokers ask for a login, but every client of ZooKeeper may register a broker, and so get at logins \
+         (docs/threat-model.md), with or without the migration. Let only brokers and controllers reach ZooKeeper";
+    PartitionOffline = "PARTITION_OFFLINE", Warning,
+        "these partitions have no leader, so clients can't read or write them. They are copied as they are";
+    PartitionUnderReplicated = "PARTITION_UNDER_REPLICATED", Warning,
+        "no broker can be restarted before all replicas are in sync";
+    ReassignmentUnderWay = "REASSIGNMENT_UNDER_WAY", Warning,
+        "no broker can be restarted before the reassignment is complete";
+    TooFewReplicas = "TOO_FEW_REPLICAS", Warning,
+        "clients can't write to these topics while one of their brokers restarts: they have a single replica, or \
+         `min.insync.replicas` requires all of them. `next` refuses to restart such a broker, so add replicas weeks \
+         before";
+    DynamicProtocolMap = "DYNAMIC_PROTOCOL_MAP", Warning,
+        "a broker's dynamic `listener.security.protocol.map` lacks the controllers' listener, so it would ignore all \
+         its dynamic configs in KRaft mode. It is not restarted until you have added that listener";
+    OldConsumers = "OLD_CONSUMERS", Warning,
+        "consumer groups that keep their offsets in ZooKeeper";
+    NotCopied = "NOT_COPIED", Warning,
+        "metadata that is left out of the copy, or copied differently";
+    Unsupported = "UNSUPPORTED", Warning,
+        "metadata that is copied as it is, and that Apache Kafka ignores or can't handle in KRaft mode: a config that \
+         no release has, a topic name of more than 249 characters, a quota for a host name";
+    StrayReplica = "STRAY_REPLICA", Warning,
+        "a replica that is not in the metadata, or a whole topic: a broker in KRaft mode renames the directory to \
+         `NAME.ID-stray`, and does not use it";
+    SettingIgnored = "SETTING_IGNORED", Warning,
+        "a limit or another setting that Kafka's controllers support and zk2kraft's don't. It has no effect from the \
+         takeover until the hand-over";
+    BrokerIdGenerated = "BROKER_ID_GENERATED", Warning,
+        "the file has no `broker.id`: ZooKeeper generated one, which KRaft does not do";
+    BrokerNotAsked = "BROKER_NOT_ASKED", Warning,
+        "a broker could not be asked for its settings, and `go` will ask it: name its file with `--broker-config`, or \
+         use `--broker-client-config`";
+    NotChecked = "NOT_CHECKED", Warning,
+        "a keytab or a certificate of the controllers could not be tried on this machine. Each controller tries its \
+         own when it starts";
+    ListenerUnreachable = "LISTENER_UNREACHABLE", Warning,
+        "this machine can't connect to a broker's listener";
+    SecretReadable = "SECRET_READABLE", Note,
+        "this password is encrypted in ZooKeeper, but not in KRaft's metadata log";
+    ZookeeperShared = "ZOOKEEPER_SHARED", Note,
+        "znodes that are not Kafka's: other applications use this ZooKeeper";
+    ConfigGone = "CONFIG_GONE", Note,
+        "a config of a topic or broker that Kafka 4 ignores";
+    SettingGone = "SETTING_GONE", Note,
+        "a setting that brokers in KRaft mode, or of Kafka 4, no longer accept";
+}
+
+impl Serialize for Code {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blockers_weigh_more_than_warnings_and_these_more_than_notes() {
+        assert!(Code::ALL.is_sorted_by_key(|code| code.severity()));
+    }
+
+    #[test]
+    fn every_code_is_explained() {
+        let page = include_str!("../../../docs/cli/preflight.md");
+        for code in Code::ALL {
+            let row = format!("| `{}` | {} | {} |", code.name(), code.severity().name(), code.meaning());
+            assert!(page.contains(&row), "{row}");
+        }
+        assert_eq!(
+            page.matches("| blocker |").count()
+                + page.matches("| warning |").count()
+                + page.matches("| note |").count(),
+            Code::ALL.len()
+        );
+    }
+}

@@ -1,0 +1,102 @@
+//! Rules for what only a broker's machine has: its configuration file, and its log directories.
+
+use std::path::PathBuf;
+
+use broker_service::settings::ignored;
+use kafka_config::Voters;
+use kafka_config::cluster_settings::is_compared;
+use kafka_config::kraft_mode::{Quorum, refusals};
+use metadata_core::id::NodeId;
+use metadata_core::metadata_version::MetadataVersion;
+
+use crate::{BrokerFile, Code, Facts, Finding, Subject};
+
+/// What is wrong with a topic that the metadata doesn't have, but the log directories do.
+const LOST_TOPIC: &str = "brokers have messages of it, and ZooKeeper does not know it";
+
+/// What to do about a topic that the log directories have, and the metadata does not.
+pub const HOW_TO_RESTORE: &str = "if it was deleted on purpose, do nothing; if ZooKeeper has lost it, put its znode in \
+                                  /brokers/topics and what is below it back with `zk2kraft restore`, or write it again \
+                                  as Kafka does, with the id that is in partition.metadata";
+
+pub(super) fn log_directories(facts: &Facts) -> Vec<Finding> {
+    let judged = facts.log_directories.clone();
+    let unreadable = judged.unreadable.into_iter().map(|(file, cause)| {
+        let remedy = "run this as the broker's user, or repair the directory";
+        Finding::new(Code::LogDirectory, Subject::File(file), cause, remedy)
+    });
+    let problems = judged.problems.into_iter().map(|cause| {
+        Finding::new(
+            Code::LogDirectory,
+            Subject::Other("a log directory".to_owned()),
+            cause,
+            "do this before you restart that broker",
+        )
+    });
+    let ids = judged.without_topic_id.into_iter().map(|it| {
+        let cause = "no partition.metadata, so a broker in KRaft mode would set it aside, and begin without messages";
+        let remedy = "restart that broker with inter.broker.protocol.version 2.8 or later: it writes the file";
+        let replica = Subject::Directory(it);
+        Finding::new(Code::TopicIdMissing, replica, cause, remedy)
+    });
+    let strays = judged.strays.into_iter().map(|path| {
+        let cause =
+            "the metadata has no such replica on this broker, which will rename it to NAME.ID-stray in KRaft mode";
+        Finding::new(Code::StrayReplica, Subject::Directory(path), cause, "delete it afterwards if you don't need it")
+    });
+    let lost = judged
+        .lost_topics
+        .into_iter()
+        .map(|topic| Finding::new(Code::StrayReplica, Subject::Topic(topic), LOST_TOPIC, HOW_TO_RESTORE));
+    let unused = judged.unprepared.into_iter().map(|(cause, remedy)| {
+        Finding::new(Code::LogDirectory, Subject::Other("a new log directory".to_owned()), cause, remedy)
+    });
+    unreadable.chain(problems).chain(unused).chain(ids).chain(strays).chain(lost).collect()
+}
+
+pub(super) fn unconvertible_settings(facts: &Facts) -> Vec<Finding> {
+    facts.brokers.files.iter().flat_map(|file| judge_file(file, facts.controllers.metadata_version)).collect()
+}
+
+fn judge_file(file: &BrokerFile, version: MetadataVersion) -> Vec<Finding> {
+    let config = &file.config;
+    let found = |code, cause: String, remedy: &str| Finding::new(code, file.subject(), cause, remedy);
+    let generated = config.id().is_none().then(|| {
+        let cause = match config.get("broker.id") {
+            Some(id) if id.contains("${") => "broker.id is a reference that only the broker itself can follow",
+            _ => "no broker.id, so ZooKeeper generated one; brokers in KRaft mode need theirs in the file",
+        };
+        let remedy = "run `next` on the broker's machine: it takes the id from meta.properties in log.dirs";
+        found(Code::BrokerIdGenerated, cause.to_owned(), remedy)
+    });
+    // Any controllers do, because only the broker's own settings are judged.
+    let controller = NodeId(i32::MAX);
+    let voters = Voters([(controller, "localhost:9093".to_owned())].into());
+    let quorum = Quorum { node_id: controller, voters, data_dir: PathBuf::new() };
+    let refused = refusals(&config.as_broker(config.id().unwrap_or(NodeId(0)), &quorum)).into_iter().map(|cause| {
+        let cause = format!("a broker in KRaft mode would not start with these settings: {cause}");
+        found(Code::BrokerConfigRefused, cause, "change that in the file before the broker's restart")
+    });
+    let directories = (config.log_dirs().len() > 1 && !version.supports_directories()).then(|| {
+        let cause = format!("several log.dirs, which metadata version {version} does not support");
+        found(Code::MetadataVersion, cause, "start with metadata version 3.7-IV2 or later")
+    });
+    // The comparison with the controllers' settings reports plug-ins.
+    let ignored = ignored(|key| config.get(key)).into_iter().filter(|(key, _)| !is_compared(key)).map(|(key, why)| {
+        let cause = format!("{key} has no effect while zk2kraft's controllers are active: {why}");
+        found(
+            Code::SettingIgnored,
+            cause,
+            "Apache Kafka's own controllers apply it again if it is in their kafka.properties",
+        )
+    });
+    let gone = config.advice().into_iter().map(|advice| {
+        let remedy = advice.replacement.map_or_else(
+            || "`zk2kraft next` leaves it out".to_owned(),
+            |new| format!("`zk2kraft next` sets {new} instead"),
+        );
+        let cause = format!("{}: {}", advice.setting, advice.why);
+        found(Code::SettingGone, cause, &remedy)
+    });
+    generated.into_iter().chain(refused).chain(directories).chain(ignored).chain(gone).collect()
+}

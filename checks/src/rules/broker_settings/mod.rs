@@ -1,0 +1,330 @@
+//! Rules for whether a broker can be taken over as it is configured.
+//!
+//! | the broker has | what would happen |
+//! | --- | --- |
+//! | `inter.broker.protocol.version` below 3.0 | it takes producer ids from ZooKeeper, and the log assigns the same
+//! ones: messages are mistaken for duplicates, and dropped |
+//! | `control.plane.listener.name` | it looks for its controller there, and finds none: no ISR grows, and no producer
+//! gets an id |
+//! | another `inter.broker.listener.name` than the controllers | the same |
+//! | a listener with another protocol than the controllers' configuration says | the same with TLS; with SASL, clients
+//! need not authenticate to a controller |
+//! | `ssl.client.auth` at a listener without SASL, and the controllers ask for no certificates there | a client
+//! certificate can't be passed on, so the broker is refused |
+//! | `listener.name.NAME.ssl.client.auth` at a listener with SASL, and the controllers ask for no certificates there | a
+//! password alone would be enough at a controller |
+//! | a SASL mechanism between brokers, or a `principal.builder.class`, that is not Kafka's own | a controller can't
+//! determine the authenticated user |
+//! | Kerberos at a listener, and the controllers have no keytab there, or other rules for names | brokers and clients
+//! are refused, or are taken for other users |
+//! | an authorizer with its own rules | a controller lets clients do what a broker would deny |
+//! | `zookeeper.set.acl`, but the controllers lack it | every client of ZooKeeper can change what the controllers
+//! create there |
+//! | a limit of 0 connections for some hosts, and the controllers admit them | such a host reaches the cluster through a
+//! controller |
+//! | a low `max.connections.per.ip` | clients of a controller use up the connections that it needs itself |
+//! | `confluent.tier.enable` | messages of its topics are in an object store, where Apache Kafka can't read them |
+
+mod kerberos;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use broker_service::channel::keys::{
+    AUTHORIZER, CLIENT_AUTH, CONTROL_PLANE, MECHANISM, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_MAP,
+    PROTOCOL_VERSION, SET_ACL, TIERED,
+};
+use broker_service::channel::{BrokerSettings, KNOWN_AUTHORIZERS, OAUTHBEARER, SaslMechanism, key_at};
+use broker_service::kerberos::GSSAPI;
+use kafka_config::SecurityProtocol;
+use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES, parse_address};
+use kafka_config::controller_config::keys::relay;
+use metadata_core::shell_command;
+
+use crate::{BrokerMode, Code, ControllerFacts, Facts, Finding, Procedure};
+
+const DEFAULT_BUILDER: &str = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
+
+/// Enough for three listeners with 1,000 connections each, which is the default, and for the controller itself.
+const RELAYED_CONNECTIONS_MAX: u32 = 4_000;
+
+const MIGRATION_MODE: &str =
+    "remove the keys zk2kraft.relay.*, and restart each broker into migration mode first: see docs/migration-mode.md";
+
+/// A cause, in words that fit one broker as well as many with the same settings, and its remedy.
+type Fault = (String, String);
+
+type Rule = fn(&BrokerSettings, &ControllerFacts) -> Option<Fault>;
+
+/// The brokers for which a rule matters.
+#[derive(Clone, Copy)]
+enum Scope {
+    /// Those without migration settings, which take a controller for one of them.
+    WithoutMigrationSettings,
+    /// Those on ZooKeeper.
+    OnZooKeeper,
+    /// All, for as long as the controllers relay requests to them.
+    WhileRelaying,
+}
+
+const TABLE: [(Code, Scope, Rule); 13] = {
+    use Scope::{OnZooKeeper, WhileRelaying, WithoutMigrationSettings};
+    [
+        (Code::BrokerProtocol, WithoutMigrationSettings, protocol_too_old),
+        (Code::ControlPlaneListener, WithoutMigrationSettings, control_plane_listener),
+        (Code::ListenerMismatch, WithoutMigrationSettings, other_listener),
+        (Code::ListenerMismatch, WithoutMigrationSettings, other_protocol),
+        (Code::BrokerLogin, WithoutMigrationSettings, certificates_alone),
+        (Code::BrokerLogin, WithoutMigrationSettings, certificates_beside_sasl),
+        (Code::BrokerLogin, WithoutMigrationSettings, |broker, ours| {
+            mechanism_unknown(broker).or_else(|| builder_unknown(broker, ours))
+        }),
+        (Code::BrokerLogin, WithoutMigrationSettings, kerberos::differs),
+        (Code::AuthorizerUnknown, OnZooKeeper, authorizer_unknown),
+        (Code::ZnodesOpen, OnZooKeeper, znodes_open),
+        (Code::ConnectionLimits, WhileRelaying, bans_not_shared),
+        (Code::ConnectionLimits, WhileRelaying, few_connections),
+        (Code::VendorFeature, OnZooKeeper, tiered_storage),
+    ]
+};
+
+pub(super) fn unfit_settings(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
+    let is_one_restart = controllers.procedure == Procedure::OneRestart;
+    let first_mode = if is_one_restart { BrokerMode::ZooKeeper } else { BrokerMode::Migration };
+    let is_relaying = brokers.modes.values().any(|mode| *mode == BrokerMode::ZooKeeper);
+    let mut found = Vec::new();
+    for (subject, id, settings) in brokers.known_settings() {
+        let mode = id.and_then(|id| brokers.modes.get(&id).copied()).unwrap_or(first_mode);
+        let matters = |scope: Scope| match scope {
+            Scope::WithoutMigrationSettings => mode == BrokerMode::ZooKeeper,
+            Scope::OnZooKeeper => mode != BrokerMode::KRaft,
+            Scope::WhileRelaying => mode == BrokerMode::ZooKeeper || is_relaying,
+        };
+        let controllers = with_relay_for(&settings, controllers);
+        let faults = TABLE
+            .iter()
+            .filter(|(_, scope, _)| matters(*scope))
+            .filter_map(|(code, _, rule)| Some((*code, rule(&settings, &controllers)?)));
+        found.extend(faults.map(|(code, (cause, remedy))| Finding::new(code, subject.clone(), cause, remedy)));
+    }
+    found
+}
+
+/// Controllers whose relays are not known yet will have one where the broker looks for them, unless they have chosen a listener.
+fn with_relay_for(broker: &BrokerSettings, controllers: &ControllerFacts) -> ControllerFacts {
+    let mut assumed = controllers.clone();
+    if assumed.relays.is_empty() && assumed.procedure == Procedure::OneRestart {
+        let between = controllers.inter_broker_listener.clone().unwrap_or_else(|| broker.inter_broker_listener());
+        assumed.relays.insert(between.clone(), controllers.protocol_at(&between));
+    }
+    assumed
+}
+
+/// From 3.0-IV0 on, brokers ask their controller for producer ids (KIP-730,
+/// `MetadataVersion.isAllocateProducerIdsSupported`).
+fn protocol_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Fault> {
+    let version = broker.get(PROTOCOL_VERSION)?;
+    let major: u32 = version.split('.').next()?.parse().ok()?;
+    (major < 3).then(|| {
+        let cause = format!(
+            "{PROTOCOL_VERSION} is {version}, and below 3.0 producer ids come from ZooKeeper, so two producers could get the same one"
+        );
+        let remedy = format!("set {PROTOCOL_VERSION} to 3.0 or later on every broker, with one rolling restart");
+        (cause, remedy)
+    })
+}
+
+fn control_plane_listener(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Fault> {
+    let listener = broker.get(CONTROL_PLANE)?;
+    let cause = format!("{CONTROL_PLANE} is {listener}, and there is no controller at that listener");
+    let remedy = format!(
+        "remove that line on every broker in one rolling restart, but keep {listener} among the listeners until the last broker is done"
+    );
+    Some((cause, remedy))
+}
+
+fn other_listener(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+    let (theirs, ours) = (broker.inter_broker_listener(), controllers.inter_broker_listener.as_ref()?);
+    (theirs != *ours).then(|| {
+        let cause = format!("the listener between brokers is {theirs}, but the controllers are at {ours}");
+        (
+            cause,
+            format!("set the controllers' inter.broker.listener.name={theirs}, which must be the same on all brokers"),
+        )
+    })
+}
+
+fn other_protocol(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+    controllers
+        .relays
+        .iter()
+        .find_map(|(listener, ours)| other_protocol_at(listener, *ours, broker.protocol_of(listener)?))
+}
+
+/// Cause and remedy if a controller's listener uses `ours`, but the broker's listener that it stands in for uses
+/// `theirs`.
+pub(super) fn other_protocol_at(listener: &str, ours: SecurityProtocol, theirs: SecurityProtocol) -> Option<Fault> {
+    (ours != theirs).then(|| {
+        let cause = format!("listener {listener} uses {theirs}, but the controllers would use {ours} there");
+        let remedy = format!("write {listener}:{theirs} into {PROTOCOL_MAP} in the controllers' configuration file");
+        (cause, remedy)
+    })
+}
+
+/// At the listener between brokers a controller can check certificates itself, if it does so as the brokers do.
+fn certificates_alone(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+    let between = broker.inter_broker_listener();
+    match (broker.certificates(&between), controllers.file.certificates(&between)) {
+        (Some((auth, rules)), ours) if ours != Some((auth.clone(), rules)) => {
+            let settings = format!("{CLIENT_AUTH}={auth} and {PRINCIPAL_RULES}={rules}");
+            let cause = format!(
+                "listener {between} authenticates brokers with mTLS only, with {settings}, but the controllers would not"
+            );
+            let remedy = format!(
+                "write {settings} into the controllers' configuration file, and name the brokers' authorities in ssl.truststore.location"
+            );
+            return Some((cause, remedy));
+        }
+        (None, Some((auth, _))) if broker.protocol_of(&between).is_some_and(|it| it.tls && !it.sasl) => {
+            let cause =
+                format!("listener {between} asks for no certificates, but the controllers have {CLIENT_AUTH}={auth}");
+            let remedy =
+                format!("write {}=none into the controllers' configuration file", key_at(&between, CLIENT_AUTH));
+            return Some((cause, remedy));
+        }
+        _ => {}
+    }
+    let listener = controllers.relays.keys().find(|it| **it != between && broker.certificates(it).is_some())?;
+    let cause = format!(
+        "listener {listener} authenticates clients with mTLS only ({CLIENT_AUTH}), and a controller can't pass certificates on"
+    );
+    Some((cause, without_clients_of(listener)))
+}
+
+/// A controller shows its own certificate to the broker that checks a client's SASL login, so it must check the client's.
+fn certificates_beside_sasl(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+    let has_both = |it: &&String| broker.protocol_of(it) == Some(SecurityProtocol { tls: true, sasl: true });
+    controllers.relays.keys().filter(has_both).find_map(|listener| {
+        let [theirs, ours] = [broker, &controllers.file].map(|it| it.certificates_beside_sasl(listener));
+        (theirs != ours).then(|| {
+            let cause =
+                format!("listener {listener} has {CLIENT_AUTH}={theirs} beside SASL, but the controllers have {ours}");
+            let authorities =
+                if theirs == "none" { "" } else { ", and name its clients' authorities in ssl.truststore.location" };
+            let key = key_at(listener, CLIENT_AUTH);
+            (cause, format!("write {key}={theirs} into the controllers' configuration file{authorities}"))
+        })
+    })
+}
+
+fn mechanism_unknown(broker: &BrokerSettings) -> Option<Fault> {
+    broker.protocol_of(&broker.inter_broker_listener()).filter(|protocol| protocol.sasl)?;
+    let is_known = |name: &str| [GSSAPI, OAUTHBEARER].contains(&name) || name.parse::<SaslMechanism>().is_ok();
+    let other = broker.get(MECHANISM).filter(|name| !is_known(name))?;
+    let cause =
+        format!("brokers authenticate to each other with {other} ({MECHANISM}), which a controller can't follow");
+    Some((cause, MIGRATION_MODE.to_owned()))
+}
+
+/// A controller would give the users other names than the broker does, and with them other rights.
+fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+    let between = broker.inter_broker_listener();
+    // A builder can also name clients that don't log in, for example by their address, and an authorizer goes by that name.
+    let names_matter = |it: &&String| {
+        broker.get(AUTHORIZER).is_some() || broker.protocol_of(it).is_some_and(|it| it.sasl) || broker.has_mtls_at(it)
+    };
+    [&between].into_iter().chain(controllers.relays.keys()).filter(names_matter).find_map(|listener| {
+        let class = broker.at(listener, PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER)?;
+        let cause = format!(
+            "{PRINCIPAL_BUILDER} is {class} at listener {listener}, so a controller can't name its users in the same way"
+        );
+        Some((cause, if *listener == between { MIGRATION_MODE.to_owned() } else { without_clients_of(listener) }))
+    })
+}
+
+fn without_clients_of(listener: &str) -> String {
+    format!("remove {}, and restart the first broker right after `go`", relay(listener))
+}
+
+fn authorizer_unknown(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Fault> {
+    let class = broker.get(AUTHORIZER).filter(|class| !KNOWN_AUTHORIZERS.contains(class))?;
+    let cause = format!("{AUTHORIZER} is {class}, which does not use Kafka's access control entries");
+    let remedy = "migrate with Apache Kafka's own controllers, which can load that class: see docs/companion.md";
+    Some((cause, remedy.to_owned()))
+}
+
+fn znodes_open(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+    (broker.secures_znodes() && !controllers.file.secures_znodes()).then(|| {
+        let cause =
+            format!("{SET_ACL} is true, but every client of ZooKeeper could change what the controllers create there");
+        (cause, format!("set {SET_ACL}=true in the controllers' configuration file"))
+    })
+}
+
+/// The controllers follow a dynamic ban by themselves, but not for the requests of brokers, because they must not lock a broker
+/// out. Where ACLs don't protect those requests, their file needs that ban too.
+fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+    let ours = AddressLimits::read(BROKERS_PREFIX, |key| controllers.file.get(key));
+    let is_protected = broker.protects_requests_of_brokers();
+    let in_effect = (!is_protected).then(|| broker.address_limits());
+    let mut lists = [&broker.static_address_limits].into_iter().chain(&in_effect);
+    lists.find(|theirs| !ours.lines_to_follow(theirs).is_empty()).map(|theirs| {
+        let lines = ours.lines_to_follow(theirs);
+        let cause =
+            format!("a limit of 0 in {PER_IP} or its overrides keeps hosts out, but the controllers would serve them");
+        let mut remedy = format!("set {} in the controllers' configuration file", lines.join(" and "));
+        if !is_protected && !theirs.admits_others() {
+            remedy.push_str(", and keep the other hosts from their ports with a firewall, because any host may send what brokers send");
+        }
+        (cause, remedy)
+    })
+}
+
+/// While the controllers' hosts are not known, any host with a high limit is taken for one of them.
+fn few_connections(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+    let limits = broker.address_limits();
+    let mut hosts: BTreeMap<_, _> =
+        controllers.hosts.iter().map(|(name, addresses)| (name.as_str(), limits.limit_of(name, addresses))).collect();
+    if hosts.is_empty() {
+        hosts.insert("ADDRESS", limits.highest());
+    }
+    hosts.retain(|_, limit| *limit < RELAYED_CONNECTIONS_MAX);
+    hosts.values().min().map(|lowest| {
+        let cause = format!(
+            "a controller's address is limited to {lowest} connections ({PER_IP}), but all clients of a controller count for its \
+             address, so that they could use up the connections that the controller needs itself"
+        );
+        // Brokers may have different lists, and a list for all would replace them.
+        let is_replaced = |host: &str| {
+            let has = |name: &str| parse_address(host).is_some_and(|it| controllers.hosts.get(name).is_some_and(|all| all.contains(&it)));
+            hosts.keys().any(|name| *name == host || has(name))
+        };
+        let kept = limits.hosts().into_iter().filter(|(host, _)| !is_replaced(host));
+        let raised = hosts.keys().map(|host| (*host, RELAYED_CONNECTIONS_MAX));
+        let entries: Vec<_> = kept.chain(raised).map(|(host, limit)| format!("{host}:{limit}")).collect();
+        let setting = format!("{PER_IP_OVERRIDES}=[{}]", entries.join(","));
+        let command = shell_command!(
+            "kafka-configs.sh --bootstrap-server BROKER --alter --entity-type brokers --entity-name ID --add-config {}",
+            setting
+        );
+        let remedy = format!(
+            "for each such broker run `{command}`, with an entry for each address from which a controller connects. It needs no restart, and can \
+             be undone once the last broker runs in KRaft mode"
+        );
+        (cause, remedy)
+    })
+}
+
+fn tiered_storage(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Fault> {
+    broker.get(TIERED).filter(|value| value.eq_ignore_ascii_case("true"))?;
+    let cause = format!(
+        "{TIERED} is true, so older messages may be in an object store, where Apache Kafka's brokers can't read \
+         them"
+    );
+    let remedy = format!(
+        "set {TIERED}=false on every broker, and copy the messages of topics that had tiered storage into new ones, or \
+         migrate with Confluent's own controllers"
+    );
+    Some((cause, remedy))
+}

@@ -1,0 +1,140 @@
+//! Rules for what brokers have registered, and for whether they answer.
+
+use broker_service::channel::Followable;
+use kafka_config::controller_config::keys;
+use kafka_config::kraft_mode::PROTOCOL_MAP;
+use kafka_config::{BrokerConfig, SecurityProtocol};
+use metadata_core::id::NodeId;
+use metadata_core::shell_command;
+
+use super::broker_settings::other_protocol_at;
+use crate::{Code, Facts, Finding, Procedure, Subject};
+
+/// If neither the controllers nor a broker say which listener is the one between brokers, it looks at those that the controllers' file
+/// names, and at a broker's only one.
+pub(super) fn other_registered_protocols(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
+    let is_relayed = |name: &String, is_only: bool| match &controllers.inter_broker_listener {
+        _ if controllers.procedure != Procedure::OneRestart => false,
+        _ if !controllers.relays.is_empty() => controllers.relays.contains_key(name),
+        Some(chosen) => chosen == name,
+        None if !brokers.settings.is_empty() => false,
+        None => is_only || controllers.file.protocol_of(name).is_some(),
+    };
+    let mut found = Vec::new();
+    for (id, listeners) in &brokers.listeners {
+        let relayed = listeners.iter().filter(|(name, _)| is_relayed(name, listeners.len() == 1));
+        let faults =
+            relayed.filter_map(|(name, theirs)| other_protocol_at(name, controllers.protocol_at(name), *theirs));
+        found.extend(faults.map(|(cause, remedy)| Finding::new(Code::ListenerMismatch, *id, cause, remedy)));
+    }
+    found
+}
+
+pub(super) fn unknown_settings(Facts { brokers, .. }: &Facts) -> Vec<Finding> {
+    let remedy =
+        "allow their user DescribeConfigs on the cluster with kafka-acls.sh, or name it in the brokers' super.users";
+    let denied = brokers.denied.iter().map(|(id, words)| {
+        Finding::new(Code::DescribeDenied, *id, format!("it refuses DescribeConfigs: {words}"), remedy)
+    });
+    let silent = brokers.not_asked.iter().filter(|(id, _)| brokers.file_of(**id).is_none()).map(|(id, why)| {
+        let cause = format!("its settings are unknown, so they can't be compared with the controllers' ({why})");
+        let remedy = format!(
+            "the controllers must be able to ask it: check {} and {}* in their file, and the firewalls",
+            keys::INTER_BROKER_LISTENER,
+            keys::CLIENT_PREFIX
+        );
+        Finding::new(Code::BrokerNotAsked, *id, cause, remedy)
+    });
+    denied.chain(silent).collect()
+}
+
+pub(super) fn unreachable_listeners(facts: &Facts) -> Vec<Finding> {
+    let remedy =
+        "the controllers must reach each broker at its inter.broker.listener.name: check host names and firewalls";
+    let finding = |(id, address, why): &(NodeId, String, String)| {
+        let listener = Subject::of_broker(*id, format!("broker {id} ({address})"));
+        Finding::new(Code::ListenerUnreachable, listener, format!("can't be reached from here ({why})"), remedy)
+    };
+    facts.brokers.unreachable.iter().map(finding).collect()
+}
+
+pub(super) fn old_releases(facts: &Facts) -> Vec<Finding> {
+    let version = facts.controllers.metadata_version;
+    let finding = |(id, followable): (&NodeId, &Followable)| match followable {
+        Followable::Yes => None,
+        Followable::Never => Some(Finding::new(
+            Code::BrokerTooOld,
+            *id,
+            "the release is too old to work with KRaft controllers",
+            "upgrade it to Kafka 3.5 or later; or stop the cluster, and use `export`",
+        )),
+        Followable::UpTo(fits) => Some(Finding::new(
+            Code::MetadataVersion,
+            *id,
+            format!("brokers in KRaft mode could not replicate from this release at metadata version {version}"),
+            format!("set {}={fits} in the controllers' file", keys::METADATA_VERSION),
+        )),
+    };
+    facts.brokers.followable.iter().filter_map(finding).collect()
+}
+
+/// A dynamic map replaces the one in the file. If it lacks the controllers' listener, Kafka applies none of the broker's dynamic configs.
+pub(super) fn incomplete_dynamic_maps(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
+    let finding = |(id, map): (&NodeId, &String)| {
+        let listener = match brokers.file_of(*id) {
+            Some(file) => file.controllers_listener(),
+            None => BrokerConfig::controllers_listener_beside(
+                brokers.listeners.get(id).into_iter().flat_map(|it| it.keys().map(String::as_str)),
+            ),
+        };
+        let command = shell_command!(
+            "kafka-configs.sh --bootstrap-server HOST:PORT --entity-type brokers --entity-name {} --alter --add-config {}",
+            id.0,
+            format!("{PROTOCOL_MAP}=[{map},{listener}:{}]", controllers.protocol_at(&controllers.own_listener))
+        );
+        let cause = format!(
+            "it would ignore its dynamic configs in KRaft mode, because its dynamic {PROTOCOL_MAP} lacks {listener}"
+        );
+        let is_lacking = matches!(SecurityProtocol::in_map(Some(map), listener), Ok(None));
+        is_lacking.then(|| Finding::new(Code::DynamicProtocolMap, *id, cause, command.to_string()))
+    };
+    brokers.dynamic_protocol_maps.iter().filter_map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use broker_service::channel::BrokerSettings;
+
+    use super::*;
+
+    #[test]
+    fn a_broker_that_is_silent_or_refuses_is_named_unless_its_file_stands_in() {
+        let mut facts = Facts::default();
+        let answers =
+            [Ok(Ok(BrokerSettings::default())), Ok(Err("refused".into())), Err("silent".into()), Err("silent".into())];
+        (1..).zip(answers).for_each(|(id, answer)| facts.brokers.add_answer(NodeId(id), answer));
+        facts
+            .brokers
+            .files
+            .push(crate::BrokerFile { name: "file".into(), config: BrokerConfig::parse("broker.id=4").unwrap() });
+        let found: Vec<_> = unknown_settings(&facts).into_iter().map(|it| (it.code, it.subject)).collect();
+        assert_eq!(found, [(Code::DescribeDenied, NodeId(2).into()), (Code::BrokerNotAsked, NodeId(3).into())]);
+    }
+
+    #[test]
+    fn a_dynamic_map_must_have_the_controllers_listener() {
+        for (own, map, expected) in [
+            ("IN", "IN:SSL, CONTROLLER:SASL_SSL", None),
+            ("IN", "IN:SSL", Some("=[IN:SSL,CONTROLLER:SASL_SSL]'")),
+            ("CONTROLLER", "CONTROLLER:SSL", Some("=[CONTROLLER:SSL,KRAFT_CONTROLLER:SASL_SSL]'")),
+        ] {
+            let mut facts = Facts::default();
+            facts.controllers.file = BrokerSettings::of([(PROTOCOL_MAP, "CONTROLLER:SASL_SSL")]);
+            facts.brokers.listeners.insert(NodeId(1), [(own.to_owned(), SecurityProtocol::PLAINTEXT)].into());
+            facts.brokers.dynamic_protocol_maps.insert(NodeId(1), map.to_owned());
+            let remedy = incomplete_dynamic_maps(&facts).pop().map(|it| it.remedy);
+            assert_eq!(remedy.is_some(), expected.is_some(), "{map}");
+            assert!(remedy.iter().zip(expected).all(|(remedy, end)| remedy.ends_with(end)), "{remedy:?}");
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! Rules for the controllers' own file.
+
+use std::net::SocketAddr;
+
+use kafka_config::controller_config::keys;
+use metadata_core::id::NodeId;
+
+use crate::{Code, ControllerFacts, Facts, Finding, Procedure, Subject};
+
+pub(super) fn taken_ids(facts: &Facts) -> Vec<Finding> {
+    let alive = facts.zookeeper.alive.iter().filter_map(|name| name.parse().ok().map(NodeId));
+    let with_replicas = facts.image.iter().flat_map(|image| image.topics().tally().brokers());
+    let brokers = alive.chain(facts.zookeeper.registrations.keys().copied()).chain(with_replicas);
+    let taken = brokers.filter(|id| facts.controllers.ids.contains(id));
+    taken
+        .map(|id| {
+            Finding::new(
+                Code::NodeIdTaken,
+                id,
+                "a controller is to have the same id, and can't",
+                "choose a node.id that no broker has",
+            )
+        })
+        .collect()
+}
+
+pub(super) fn unserved_brokers(facts: &Facts) -> Vec<Finding> {
+    let is_unserved = facts.controllers.procedure == Procedure::Unserved { is_accepted: false };
+    let cause = "alive, and would be left without a controller, because none serves it";
+    let remedy = "set listeners in the controller's file; or, if no client needs the brokers, as in a rehearsal, use --unserved-brokers";
+    let subject =
+        |name: &String| name.parse().map_or_else(|_| Subject::Other(format!("broker {name}")), |id| NodeId(id).into());
+    let alive = facts.zookeeper.alive.iter().filter(|_| is_unserved);
+    alive.map(|name| Finding::new(Code::BrokersUnserved, subject(name), cause, remedy)).collect()
+}
+
+fn has_login(controllers: &ControllerFacts, listener: &str) -> bool {
+    controllers.protocol_at(listener).sasl || controllers.file.has_mtls_at(listener)
+}
+
+fn listener(name: &str) -> Subject {
+    Subject::Other(format!("listener {name}"))
+}
+
+/// The controllers' own listener may be less secure than the one between brokers only if their file says so.
+pub(super) fn open_listener(facts: &Facts) -> Vec<Finding> {
+    let (controllers, own) = (&facts.controllers, &facts.controllers.own_listener);
+    let first_broker = facts.brokers.known_settings().next().map(|(_, _, settings)| settings.inter_broker_listener());
+    let between = controllers.inter_broker_listener.clone().or(first_broker);
+    let Some(between) = between.filter(|_| controllers.procedure == Procedure::OneRestart) else { return Vec::new() };
+    let is_open = match controllers.file.protocol_of(own) {
+        None => has_login(controllers, &between) || controllers.protocol_at(&between).tls,
+        Some(chosen) if chosen.tls && !chosen.sasl => {
+            has_login(controllers, &between) && controllers.file.at(own, "ssl.client.auth").is_none()
+        }
+        Some(_) => false,
+    };
+    let cause = format!(
+        "{between}, the listener between brokers, is protected, but any client could use this one without a login"
+    );
+    let remedy = format!(
+        "give it SASL in listener.security.protocol.map, as in docs/crossing.md, or SSL and ssl.client.auth=required; or, if only \
+         brokers and controllers can reach that port, write {own}:PLAINTEXT there"
+    );
+    is_open.then(|| Finding::new(Code::ControllerListenerOpen, listener(own), cause, remedy)).into_iter().collect()
+}
+
+/// The brokers' login protects nothing while any client can pose as a controller.
+pub(super) fn open_quorum(Facts { controllers, .. }: &Facts) -> Vec<Finding> {
+    let is_local = |address: &str| {
+        address.starts_with("localhost:") || address.parse().is_ok_and(|it: SocketAddr| it.ip().is_loopback())
+    };
+    let is_protected = has_login(controllers, &controllers.own_listener);
+    let cause = "brokers must log in at the controllers, but any client that reaches this port could read the log, and pose as a controller";
+    let remedy = format!(
+        "set {} and {}; or, if only the controllers can reach that port, set {}=PLAINTEXT",
+        keys::PEER_KEYSTORE,
+        keys::PEER_TRUSTSTORE,
+        keys::PEER_PROTOCOL
+    );
+    let open = controllers.unprotected_peer_addresses.iter().filter(|address| is_protected && !is_local(address));
+    open.map(|address| Finding::new(Code::QuorumOpen, Subject::Other(address.clone()), cause, &remedy)).collect()
+}
+
+/// Brokers don't authorize the requests that they forward; the controller does (KIP-801).
+pub(super) fn missing_authorizer(facts: &Facts) -> Vec<Finding> {
+    let cause = "it has access control entries, and the controllers would not enforce them, because they lack authorizer.class.name";
+    let remedy = "set authorizer.class.name and super.users in the controllers' file as the brokers have them; an empty \
+                  authorizer.class.name= lets any client do anything";
+    let guarded = facts.zookeeper.guarded_resource.iter().filter(|_| !facts.controllers.names_authorizer);
+    guarded
+        .map(|resource| Finding::new(Code::AuthorizerMissing, Subject::Other(resource.clone()), cause, remedy))
+        .collect()
+}
+
+/// Access control entries can't stand in for that, because Kafka's controllers read them only once there is a leader. Restarted
+/// brokers get the same user, unless the listener has another super user.
+pub(super) fn missing_super_user(Facts { controllers, .. }: &Facts) -> Vec<Finding> {
+    let own = &controllers.own_listener;
+    let (cause, remedy) = match (&controllers.principal, &controllers.authorizer) {
+        (Some(Err(reason)), _) => (reason.clone(), "correct that in the controllers' file".to_owned()),
+        (Some(Ok(principal)), Some(authorizer)) if !authorizer.super_users.contains(principal) => (
+            format!(
+                "Kafka's controllers are {principal} to each other there, and so may brokers be, but that is not among the super.users"
+            ),
+            match has_login(controllers, own) {
+                true => format!("add {principal} to super.users in the controllers' file"),
+                false => format!(
+                    "have brokers and controllers log in there, as in docs/crossing.md; or, if no other machine can reach that port, \
+                     add {principal} to super.users in the controllers' file"
+                ),
+            },
+        ),
+        _ => return Vec::new(),
+    };
+    vec![Finding::new(Code::ControllerNotSuperUser, listener(own), cause, remedy)]
+}
+
+/// A controller that does not lead gets its first ticket at a failover, when it is too late to find that out.
+pub(super) fn refused_keytabs(facts: &Facts) -> Vec<Finding> {
+    let remedy = "enable AES for the principal (in Active Directory: msDS-SupportedEncryptionTypes), and export its keytab again";
+    let finding = |(name, why): (&String, &String)| {
+        Finding::new(
+            Code::BrokerLogin,
+            listener(name),
+            format!("the Kerberos tickets of its clients would be refused: {why}"),
+            remedy,
+        )
+    };
+    facts.controllers.refused_keytabs.iter().map(finding).collect()
+}
+
+pub(super) fn unchecked_files(facts: &Facts) -> Vec<Finding> {
+    let finding = |(name, why): (&String, &String)| {
+        Finding::new(
+            Code::NotChecked,
+            Subject::Other(name.clone()),
+            format!("not tried: {why}"),
+            "run this on a controller's machine",
+        )
+    };
+    facts.controllers.unchecked.iter().map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use broker_service::Principal;
+    use broker_service::channel::BrokerSettings;
+    use broker_service::decide::authorize::Authorizer;
+
+    use super::*;
+
+    fn with_file(map: &str, more: &[(&str, &str)]) -> Facts {
+        let file =
+            BrokerSettings::of([("listener.security.protocol.map", map)].into_iter().chain(more.iter().copied()));
+        let controllers =
+            ControllerFacts { file, inter_broker_listener: Some("IN".into()), ..ControllerFacts::default() };
+        Facts { controllers, ..Facts::default() }
+    }
+
+    #[test]
+    fn beside_protected_brokers_the_controllers_listener_is_open_only_on_purpose() {
+        let asking = |auth| [("listener.name.controller.ssl.client.auth", auth)];
+        for (map, more, is_refused) in [
+            ("IN:PLAINTEXT", &[][..], false),
+            ("IN:SASL_PLAINTEXT", &[], true),
+            ("IN:SSL", &[], true),
+            ("IN:SSL,CONTROLLER:SSL", &[], false),
+            ("IN:SASL_SSL,CONTROLLER:SSL", &[], true),
+            ("IN:SASL_SSL,CONTROLLER:SSL", &asking("required"), false),
+            ("IN:SASL_SSL,CONTROLLER:SSL", &asking("none"), false),
+            ("IN:SASL_SSL,CONTROLLER:PLAINTEXT", &[], false),
+        ] {
+            assert_eq!(open_listener(&with_file(map, more)).len(), usize::from(is_refused), "{map}, {more:?}");
+        }
+    }
+
+    #[test]
+    fn a_quorum_without_tls_is_refused_if_brokers_log_in_and_other_machines_can_reach_it() {
+        for (protocol, address, is_refused) in [
+            ("SASL_PLAINTEXT", "one:1", true),
+            ("SASL_SSL", "0.0.0.0:1", true),
+            ("SASL_PLAINTEXT", "localhost:1", false),
+            ("SASL_PLAINTEXT", "127.0.0.2:1", false),
+            ("SASL_PLAINTEXT", "[::1]:1", false),
+            ("PLAINTEXT", "one:1", false),
+        ] {
+            let mut facts = with_file(&format!("CONTROLLER:{protocol}"), &[]);
+            facts.controllers.unprotected_peer_addresses.insert(address.to_owned());
+            assert_eq!(open_quorum(&facts).len(), usize::from(is_refused), "{protocol}, {address}");
+        }
+    }
+
+    #[test]
+    fn the_user_at_the_controllers_listener_must_exist_and_be_a_super_user() {
+        let with = |name| Some(Authorizer { super_users: [Principal::user(name)].into(), ..Authorizer::default() });
+        let lenient = Some(Authorizer { allow_everyone_if_no_acl_found: true, ..Authorizer::default() });
+        for (principal, authorizer, is_refused) in [
+            (Ok(Principal::user("controller")), None, false),
+            (Ok(Principal::user("controller")), with("controller"), false),
+            (Ok(Principal::user("controller")), with("admin"), true),
+            (Ok(Principal::anonymous()), with("admin"), true),
+            (Ok(Principal::anonymous()), lenient, true),
+            (Err("no username".to_owned()), None, true),
+        ] {
+            let controllers = ControllerFacts { principal: Some(principal), authorizer, ..ControllerFacts::default() };
+            let facts = Facts { controllers, ..Facts::default() };
+            assert_eq!(missing_super_user(&facts).len(), usize::from(is_refused), "{:?}", facts.controllers);
+        }
+    }
+
+    #[test]
+    fn live_brokers_block_a_controller_that_has_their_id_or_would_not_serve_them() {
+        for (id, procedure, taken, unserved) in [
+            (3000, Procedure::MigrationMode, 0, 0),
+            (3000, Procedure::Unserved { is_accepted: false }, 0, 3),
+            (3000, Procedure::Unserved { is_accepted: true }, 0, 0),
+            (2, Procedure::Unserved { is_accepted: true }, 1, 0),
+        ] {
+            let mut facts = Facts::default();
+            (facts.controllers.ids, facts.controllers.procedure) = ([NodeId(id)].into(), procedure);
+            facts.zookeeper.alive = ["1", "2", "odd"].map(str::to_owned).into();
+            assert_eq!(
+                (taken_ids(&facts).len(), unserved_brokers(&facts).len()),
+                (taken, unserved),
+                "{id}, {procedure:?}"
+            );
+        }
+    }
+}

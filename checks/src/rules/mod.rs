@@ -1,0 +1,89 @@
+//! The table of all rules, and the stages at which each is applied.
+
+mod broker_files;
+mod broker_settings;
+mod brokers;
+mod controllers;
+mod metadata;
+mod shared_settings;
+mod zookeeper;
+
+pub use self::broker_files::HOW_TO_RESTORE;
+use crate::{Facts, Finding};
+
+/// A moment at which a step checks the cluster again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// A controller is about to touch its data directory.
+    Launch,
+    /// A controller has opened a log into which nothing is copied yet. It checks [`Self::Start`] too.
+    FirstStart,
+    /// A controller has opened its log. The brokers may depend on it already, so only what would do harm counts.
+    Start,
+    /// The controller role in ZooKeeper is about to be claimed.
+    Takeover,
+    /// The controllers are in charge, and keep asking the brokers.
+    InCharge,
+    /// A broker is about to be restarted into KRaft mode.
+    Restart,
+    /// The log is about to be handed over to Kafka's controllers.
+    HandOver,
+    /// A report says what remains to be done.
+    Report,
+}
+
+type Rule = fn(&Facts) -> Vec<Finding>;
+
+/// A rule without a stage is only for [`check_all`]: the copy and the claim refuse the same by themselves, or it blocks nothing.
+const RULES: &[(Rule, &[Stage])] = {
+    use Stage::{FirstStart, HandOver, InCharge, Launch, Report, Restart, Start, Takeover};
+    &[
+        (controllers::taken_ids, &[Launch]),
+        (controllers::unserved_brokers, &[Launch]),
+        (controllers::open_listener, &[Launch]),
+        (controllers::open_quorum, &[Launch]),
+        (controllers::missing_authorizer, &[Start]),
+        (controllers::missing_super_user, &[FirstStart, HandOver]),
+        (controllers::refused_keytabs, &[FirstStart]),
+        (controllers::unchecked_files, &[]),
+        (zookeeper::ownerless_registrations, &[Launch]),
+        (zookeeper::access_lists, &[FirstStart, Takeover]),
+        (zookeeper::open_broker_list, &[]),
+        (zookeeper::migration_traces, &[]),
+        (zookeeper::odd_registrations, &[]),
+        (zookeeper::uncopied_znodes, &[]),
+        (zookeeper::other_users, &[]),
+        (brokers::other_registered_protocols, &[Start]),
+        (brokers::unknown_settings, &[Takeover, InCharge]),
+        (brokers::unreachable_listeners, &[]),
+        (brokers::old_releases, &[]),
+        (brokers::incomplete_dynamic_maps, &[Restart]),
+        (broker_settings::unfit_settings, &[Takeover, InCharge]),
+        (shared_settings::harmful_differences, &[Start]),
+        (shared_settings::differences, &[Takeover, InCharge, Restart]),
+        (shared_settings::unverified, &[Takeover]),
+        (metadata::unhealthy_partitions, &[Report]),
+        (metadata::too_few_replicas, &[Report]),
+        (metadata::dynamic_configs, &[Report]),
+        (broker_files::log_directories, &[Report]),
+        (broker_files::unconvertible_settings, &[Report]),
+    ]
+};
+
+/// Applies every rule. The findings are ordered by their weight.
+pub fn check_all(facts: &Facts) -> Vec<Finding> {
+    apply(facts, |_| true)
+}
+
+/// Applies the rules of one stage. Each finding is also one of [`check_all`] for the same facts.
+pub fn check(stage: Stage, facts: &Facts) -> Vec<Finding> {
+    apply(facts, |stages| stages.contains(&stage))
+}
+
+fn apply(facts: &Facts, is_due: impl Fn(&[Stage]) -> bool) -> Vec<Finding> {
+    let mut found: Vec<_> =
+        RULES.iter().filter(|(_, stages)| is_due(stages)).flat_map(|(rule, _)| rule(facts)).collect();
+    found.sort_unstable();
+    found.dedup();
+    found
+}

@@ -1,0 +1,220 @@
+//! Rules for the settings that controllers must share with the brokers (`docs/settings.md`).
+
+use std::collections::BTreeSet;
+
+use kafka_config::cluster_settings::{ClusterSettings, Fix, Mismatch, MismatchKind, compare, how_to_verify};
+use metadata_core::foreign_text::Printable;
+
+use crate::{Code, Facts, Finding, Subject, named};
+
+/// With another value of one of these a leader could do harm that can't be undone, such as deleting a protected topic.
+const PROTECTIVE: [&str; 4] =
+    ["default.replication.factor", "delete.topic.enable", "min.insync.replicas", "unclean.leader.election.enable"];
+
+/// Compares with every broker whose settings are known. A value that it hides comes from its own file, or else from the controllers' copy.
+fn find_mismatches(Facts { controllers, brokers, .. }: &Facts) -> Vec<Mismatch<Subject>> {
+    let revealed = brokers.known_settings().map(|(subject, id, settings)| {
+        let own_file = id.and_then(|id| brokers.file_of(id)).map(|file| ClusterSettings::of_file(file.all()));
+        (subject, settings.cluster.revealed_by(own_file.as_ref().unwrap_or(&controllers.broker_file)))
+    });
+    compare_all(&revealed.collect::<Vec<_>>(), &controllers.file.cluster)
+}
+
+fn compare_all(brokers: &[(Subject, ClusterSettings)], controllers: &ClusterSettings) -> Vec<Mismatch<Subject>> {
+    compare(&brokers.iter().map(|(subject, settings)| (subject.clone(), settings)).collect::<Vec<_>>(), controllers)
+}
+
+fn of_kind(mismatches: &[Mismatch<Subject>], kind: MismatchKind) -> Vec<&Mismatch<Subject>> {
+    mismatches.iter().filter(|it| it.kind == kind).collect()
+}
+
+/// All plain differences share one finding, so that its remedy has all the lines to add.
+pub(super) fn differences(facts: &Facts) -> Vec<Finding> {
+    let mismatches = find_mismatches(facts);
+    let mut found = differing(&of_kind(&mismatches, MismatchKind::Differs));
+    found.extend(of_kind(&mismatches, MismatchKind::BrokersDisagree).into_iter().map(disagreement));
+    found.extend(of_kind(&mismatches, MismatchKind::Unloadable).into_iter().flat_map(unloadable));
+    found
+}
+
+/// A cluster without a controller is worse off than one whose controller has, say, another retention. If a protective setting differs,
+/// all differences are named, so that one correction of the file is enough.
+pub(super) fn harmful_differences(facts: &Facts) -> Vec<Finding> {
+    let mismatches = find_mismatches(facts);
+    let plain = of_kind(&mismatches, MismatchKind::Differs);
+    if plain.iter().any(|it| PROTECTIVE.contains(&it.setting)) { differing(&plain) } else { Vec::new() }
+}
+
+/// The controllers have only their own copy of a broker's file, whatever other files are known here.
+pub(super) fn unverified(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
+    let live = brokers
+        .settings
+        .iter()
+        .map(|(id, it)| ((*id).into(), it.cluster.clone().revealed_by(&controllers.broker_file)));
+    let mismatches = compare_all(&live.collect::<Vec<_>>(), &controllers.file.cluster);
+    let hidden = of_kind(&mismatches, MismatchKind::Unverified);
+    let names: Vec<&str> = hidden.iter().map(|it| it.setting).collect();
+    let cause = format!(
+        "running brokers don't reveal {}, and nothing is taken over until a broker's file shows that the controllers agree",
+        names.join(", ")
+    );
+    for_each_broker(Code::SettingUnverified, &hidden, &cause, &how_to_verify(&names))
+}
+
+fn differing(mismatches: &[&Mismatch<Subject>]) -> Vec<Finding> {
+    let values = mismatches.iter().map(|Mismatch { setting, brokers, controllers, .. }| {
+        let theirs: Vec<&str> = brokers.iter().map(|(value, _)| value.as_str()).collect();
+        format!("\n  {setting}: {} on the brokers, {controllers} on the controllers", Printable(theirs.join(" or ")))
+    });
+    let cause = format!("the controllers would not act on the brokers' settings:{}", values.collect::<String>());
+    let remedy = instructions(mismatches.iter().flat_map(|it| &it.fixes));
+    for_each_broker(Code::SettingDiffers, mismatches, &cause, &remedy)
+}
+
+fn disagreement(Mismatch { setting, brokers, fixes, .. }: &Mismatch<Subject>) -> Finding {
+    let values =
+        brokers.iter().map(|(value, brokers)| format!("{} on {}", Printable(value), named(&brokers.iter().collect())));
+    let cause = match values.collect::<Vec<_>>().as_slice() {
+        [value] => format!("it is {value}, but the controllers follow the cluster's dynamic default, which differs"),
+        values => format!("the controllers can have only one value, but it is {}", values.join(", and ")),
+    };
+    let remedy = format!(
+        "give all brokers the same value, in their files and in their dynamic configs. Or choose the value for the \
+         controllers: {}",
+        instructions(fixes)
+    );
+    Finding::with_lines(Code::BrokersDisagree, Subject::Other(format!("setting {setting}")), cause, remedy)
+}
+
+fn unloadable(mismatch: &Mismatch<Subject>) -> Vec<Finding> {
+    let cause = format!(
+        "{} is a Java class, which zk2kraft's controllers can't load: they don't apply it from the takeover until the \
+         hand-over to Kafka's controllers",
+        mismatch.setting
+    );
+    let remedy = format!(
+        "to accept that, and to have it applied again afterwards, copy the settings that the class reads, and {}",
+        instructions(&mismatch.fixes)
+    );
+    for_each_broker(Code::PluginNotLoaded, &[mismatch], &cause, &remedy)
+}
+
+fn for_each_broker(code: Code, mismatches: &[&Mismatch<Subject>], cause: &str, remedy: &str) -> Vec<Finding> {
+    let brokers = mismatches.iter().flat_map(|it| &it.brokers).flat_map(|(_, brokers)| brokers);
+    let brokers: BTreeSet<&Subject> = brokers.collect();
+    brokers
+        .into_iter()
+        .map(|broker| Finding::with_lines(code, broker.clone(), cause.to_owned(), remedy.to_owned()))
+        .collect()
+}
+
+/// The lines to add come last, each on a line of its own, so that they can be pasted.
+fn instructions<'a>(fixes: impl IntoIterator<Item = &'a Fix>) -> String {
+    let (mut steps, mut copied, mut lines) = (Vec::new(), Vec::new(), String::new());
+    for fix in fixes.into_iter().collect::<BTreeSet<_>>() {
+        match fix {
+            Fix::Add(line) => lines += &format!("\n  {}", Printable(line)),
+            Fix::Copy(key) => copied.push(*key),
+            Fix::Remove(_) => steps.push(fix.to_string()),
+        }
+    }
+    steps.extend((!copied.is_empty()).then(|| format!("copy {} from a broker's file", copied.join(", "))));
+    steps.extend((!lines.is_empty()).then(|| format!("add at the end:{lines}")));
+    format!("in the file of every controller, {}", steps.join(", and "))
+}
+
+#[cfg(test)]
+mod tests {
+    use broker_service::channel::BrokerSettings;
+    use kafka_config::{BrokerConfig, Properties};
+    use metadata_core::id::NodeId;
+
+    use super::*;
+    use crate::{BrokerFile, grouped};
+
+    fn facts(brokers: &[&str], controllers: &str) -> Facts {
+        let read = |text: &str| BrokerSettings::of(Properties::parse(text).unwrap().iter());
+        let mut facts = Facts::default();
+        facts.controllers.file = read(controllers);
+        facts.brokers.settings = (1..).map(NodeId).zip(brokers.iter().copied().map(read)).collect();
+        facts
+    }
+
+    fn texts(brokers: &[&str], controllers: &str) -> Vec<String> {
+        grouped(&differences(&facts(brokers, controllers))).iter().map(|group| group.text()).collect()
+    }
+
+    #[test]
+    fn a_hidden_value_holds_the_claim_back_until_the_controllers_copy_shows_it_or_it_is_accepted() {
+        use Code::{SettingDiffers, SettingUnverified};
+        let with = |users: &str| format!("authorizer.class.name=a.Authorizer\nsuper.users={users}\n");
+        for (in_copy, in_brokers_file, is_accepted, expected) in [
+            (None, None, false, &[SettingUnverified][..]),
+            (None, Some("User:admin"), false, &[SettingUnverified]),
+            (Some("User:admin"), None, false, &[]),
+            (Some("User:other"), None, false, &[SettingDiffers]),
+            (Some("User:admin"), Some("User:other"), false, &[SettingDiffers]),
+            (None, None, true, &[]),
+        ] {
+            let own = format!("{}zk2kraft.accept.super.users={is_accepted}", with("User:admin;User:controller"));
+            let mut facts = facts(&[&with("${hidden:value}")], &own);
+            let file = |users| BrokerConfig::parse(&format!("broker.id=1\n{}", with(users))).unwrap();
+            facts.controllers.broker_file =
+                in_copy.map(|users| ClusterSettings::of_file(file(users).all())).unwrap_or_default();
+            facts
+                .brokers
+                .files
+                .extend(in_brokers_file.map(|users| BrokerFile { name: "file".into(), config: file(users) }));
+            let found = [differences(&facts), unverified(&facts)].concat();
+            assert_eq!(
+                found.iter().map(|it| it.code).collect::<Vec<_>>(),
+                expected,
+                "{in_copy:?}, {in_brokers_file:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_controller_does_not_start_without_a_setting_that_protects_messages() {
+        for (on_brokers, own, starts) in [
+            ("delete.topic.enable=false", "", false),
+            ("default.replication.factor=3", "", false),
+            ("delete.topic.enable=false", "delete.topic.enable=false", true),
+            ("log.retention.hours=1", "", true),
+        ] {
+            assert_eq!(harmful_differences(&facts(&[on_brokers], own)).is_empty(), starts, "{on_brokers}");
+            assert!(harmful_differences(&facts(&[], own)).is_empty(), "after a power cut no broker may be running");
+        }
+    }
+
+    #[test]
+    fn all_lines_to_add_are_in_one_finding() {
+        let broker = "num.partitions=4\nlog.retention.hours=1\ndelegation.token.secret.key=hunter2";
+        let expected = "\
+blocker  SETTING_DIFFERS  broker 1, broker 2
+    the controllers would not act on the brokers' settings:
+      delegation.token.secret.key: a hidden value on the brokers, none on the controllers
+      log.retention.ms: 3600000 on the brokers, 604800000 on the controllers
+      num.partitions: 4 on the brokers, 1 on the controllers
+    -> in the file of every controller, copy delegation.token.secret.key from a \
+       broker's file, and add at the end:
+      log.retention.hours=1
+      num.partitions=4";
+        assert_eq!(texts(&[broker; 2], ""), [expected]);
+        assert_eq!(texts(&[broker; 2], broker), [""; 0]);
+    }
+
+    #[test]
+    fn what_an_operator_may_accept_comes_with_the_lines_that_accept_it() {
+        let policy = "alter.config.policy.class.name=a.Policy";
+        for (brokers, parts) in [
+            (["num.partitions=4", ""], ["BROKERS_DISAGREE", "1 on broker 2, and 4 on broker 1"]),
+            ([policy, policy], ["PLUGIN_NOT_LOADED", "zk2kraft.accept.alter.config.policy.class.name=true"]),
+        ] {
+            let found = texts(&brokers, "").concat();
+            assert!(parts.iter().all(|part| found.contains(part)), "{found}");
+            let (_, lines) = found.split_once("add at the end:").unwrap();
+            assert_eq!(texts(&brokers, lines), [""; 0], "{lines}");
+        }
+    }
+}

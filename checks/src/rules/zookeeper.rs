@@ -1,0 +1,147 @@
+//! Rules for what ZooKeeper shows beside the metadata.
+
+use metadata_core::id::NodeId;
+use store_zk::import::{Concern, Remedy};
+use store_zk::znode::path;
+
+use crate::{Code, ControllerRole, Facts, Finding, MarkerState, MigrationTraces, Subject};
+
+fn registration(name: &str) -> Subject {
+    let znode = format!("{}/{name}", path::BROKER_IDS);
+    name.parse().map_or(Subject::Znode(znode.clone()), |id| Subject::of_broker(NodeId(id), znode))
+}
+
+pub(super) fn ownerless_registrations(facts: &Facts) -> Vec<Finding> {
+    let (cause, remedy) =
+        ("belongs to no session, so no broker is behind it", "delete it, because it came with a backup or a copy");
+    facts
+        .zookeeper
+        .ownerless
+        .iter()
+        .map(|name| Finding::new(Code::Orphaned, registration(name), cause, remedy))
+        .collect()
+}
+
+pub(super) fn odd_registrations(facts: &Facts) -> Vec<Finding> {
+    let registrations = &facts.zookeeper.registrations;
+    let unreadable = registrations.iter().filter_map(|(id, broker)| {
+        let cause = broker.malformed.clone()?;
+        Some(Finding::new(
+            Code::RegistrationUnreadable,
+            registration(&id.to_string()),
+            cause,
+            "restart that broker, which writes it again",
+        ))
+    });
+    let undescribed = registrations.iter().filter(|(id, _)| !facts.brokers.settings.contains_key(id));
+    let old = undescribed.filter_map(|(id, broker)| {
+        let versions =
+            broker.metadata_versions.filter(|versions| !versions.contains(facts.controllers.metadata_version))?;
+        let cause = format!("inter.broker.protocol.version is {versions}, according to {}", path::BROKER_IDS);
+        let remedy = "set it to 3.0 or later on every broker, with one rolling restart";
+        Some(Finding::new(Code::BrokerProtocol, *id, cause, remedy))
+    });
+    unreadable.chain(old).collect()
+}
+
+/// Finds access lists in ZooKeeper that lock the controllers out, or that the controllers' own znodes would lack.
+pub(super) fn access_lists(facts: &Facts) -> Vec<Finding> {
+    let (lists, secure_acls) = (&facts.zookeeper.access_lists, facts.controllers.file.secures_znodes());
+    let locked = lists.locked.iter().map(|(who, znodes)| {
+        let cause = match who.is_empty() {
+            true => "no client may write there".to_owned(),
+            false => format!(
+                "only {who} may write there, and this configuration authenticates as another user, or not at all"
+            ),
+        };
+        let remedy = "give the controllers the brokers' user for ZooKeeper (zookeeper.auth.sasl.file); if the brokers \
+                      use Kerberos, see docs/kerberos.md";
+        Finding::new(Code::AccessDenied, Subject::Znode(znodes.to_string()), cause, remedy)
+    });
+    let owned = lists.owned.iter().filter(|_| !secure_acls).map(|znodes| {
+        let cause = "only the brokers' user may write there, and what the controllers create would be open to every \
+                     client of ZooKeeper";
+        let remedy = "set zookeeper.set.acl=true in the controllers' configuration file, as the brokers have it";
+        Finding::new(Code::ZnodesOpen, Subject::Znode(znodes.to_string()), cause, remedy)
+    });
+    locked.chain(owned).collect()
+}
+
+/// The brokers' logins are then worth no more than the way to ZooKeeper (`docs/threat-model.md`).
+pub(super) fn open_broker_list(facts: &Facts) -> Vec<Finding> {
+    let has_logins =
+        facts.brokers.listeners.values().flat_map(|listeners| listeners.values()).any(|protocol| protocol.sasl);
+    let cause = "brokers ask for a login, but every client of ZooKeeper may register a broker. The controllers would log in \
+                     there, as Kafka's controller does, and believe what it says about their clients' logins";
+    let remedy = "let only brokers and controllers reach ZooKeeper's port, for example with a firewall";
+    let finding = || Finding::new(Code::BrokerListOpen, Subject::Znode(path::BROKER_IDS.to_owned()), cause, remedy);
+    (facts.zookeeper.access_lists.anyone_may_register && has_logins).then(finding).into_iter().collect()
+}
+
+pub(super) fn migration_traces(facts: &Facts) -> Vec<Finding> {
+    let MigrationTraces { role, marker } = &facts.zookeeper.traces;
+    let controller = Subject::Znode(path::CONTROLLER.to_owned());
+    let role = match role {
+        Some(ControllerRole::KRaft(id)) => Some(Finding::new(
+            Code::MigrationUnderWay,
+            controller,
+            format!("KRaft controller {id} is the active controller of this cluster"),
+            "finish that migration, or roll it back",
+        )),
+        Some(ControllerRole::Orphaned(id)) => Some(Finding::new(
+            Code::Orphaned,
+            controller,
+            format!("it names {id} and belongs to no session, so no broker created it"),
+            "find out what did, then delete it",
+        )),
+        Some(ControllerRole::Broker(_)) | None => None,
+    };
+    let left = |cause: String| {
+        let remedy = format!("if that migration was rolled back, delete {}", path::MIGRATION);
+        Some(Finding::new(Code::MigrationLeft, Subject::Znode(path::MIGRATION.to_owned()), cause, remedy))
+    };
+    let marker = match marker {
+        // The finding on the controller covers this.
+        _ if matches!(role, Some(Finding { code: Code::MigrationUnderWay, .. })) => None,
+        MarkerState::None | MarkerState::Begun => None,
+        MarkerState::Unreadable(reason) => left(format!("it can't be understood ({reason})")),
+        MarkerState::Copied(offset) => {
+            left(format!("an earlier migration copied this metadata into a log, up to offset {offset}"))
+        }
+    };
+    role.into_iter().chain(marker).collect()
+}
+
+pub(super) fn uncopied_znodes(Facts { zookeeper, .. }: &Facts) -> Vec<Finding> {
+    let mut found = Vec::new();
+    found.extend(zookeeper.problems.iter().map(|problem| {
+        let code = match problem.remedy {
+            Remedy::DoWithout(_) => Code::VendorFeature,
+            _ => Code::ZnodeUnreadable,
+        };
+        Finding::new(code, Subject::Znode(problem.path.clone()), &problem.reason, problem.remedy.to_string())
+    }));
+    found.extend(zookeeper.warnings.iter().map(|warning| {
+        let code = match warning.concern {
+            Concern::NotCopied => Code::NotCopied,
+            Concern::Unsupported => Code::Unsupported,
+        };
+        Finding::new(code, Subject::Znode(warning.path.clone()), &warning.reason, "")
+    }));
+    found
+}
+
+/// Other users of this ZooKeeper, which can't work without it.
+pub(super) fn other_users(Facts { zookeeper, .. }: &Facts) -> Vec<Finding> {
+    let others = zookeeper.foreign_znodes.iter().map(|path| {
+        let cause = "not Kafka's, so another program uses this ZooKeeper";
+        let remedy = "find out which one before you shut ZooKeeper down";
+        Finding::new(Code::ZookeeperShared, Subject::Znode(path.clone()), cause, remedy)
+    });
+    let groups = zookeeper.old_consumers.iter().map(|group| {
+        let cause = "consumers from before Kafka 0.9 have stored their offsets there, and can't work without ZooKeeper";
+        let group = Subject::Znode(format!("/consumers/{group}"));
+        Finding::new(Code::OldConsumers, group, cause, "if they still run, replace them first")
+    });
+    others.chain(groups).collect()
+}

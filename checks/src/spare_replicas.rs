@@ -1,0 +1,63 @@
+//! Which partitions can't do without one of their replicas.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use broker_service::decide::prompt::proof_topics;
+use metadata_core::id::PartitionId;
+use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage, PartitionRegistration};
+
+const MIN_IN_SYNC: &str = "min.insync.replicas";
+
+/// Partitions that need all their replicas: clients can't write to them, or perhaps not even read them, while a broker
+/// with one of them is down. `min_in_sync` is the `min.insync.replicas` in the brokers' files, which applies where
+/// nothing else is configured. The topics of the proof don't count, because they have no clients.
+pub fn without_spare_replica(
+    image: &MetadataImage,
+    min_in_sync: Option<usize>,
+) -> impl Iterator<Item = (&str, PartitionId, &PartitionRegistration)> {
+    let of_all = MinInSync::of(image, min_in_sync);
+    let mut small: BTreeSet<_> = image.topics().tally().topics_with_replicas(of_all.highest()).collect();
+    proof_topics(image).for_each(|topic| _ = small.remove(&topic));
+    small.into_iter().filter_map(|topic| Some((topic, image.topics().name(topic)?))).flat_map(move |(topic, name)| {
+        let min_in_sync = of_all.of_topic(name);
+        let partitions = image.topics().partitions(topic);
+        let without_spare = partitions.filter(move |(_, partition)| partition.replicas.len() <= min_in_sync);
+        without_spare.map(move |(number, partition)| (&**name, number, &**partition))
+    })
+}
+
+/// How many replicas must be in sync for a write with `acks=all`.
+#[derive(Debug)]
+pub struct MinInSync<'a> {
+    image: &'a MetadataImage,
+    by_default: usize,
+}
+
+impl<'a> MinInSync<'a> {
+    /// `in_files` is the value in the brokers' files.
+    pub fn of(image: &'a MetadataImage, in_files: Option<usize>) -> Self {
+        let all_brokers = ConfigResource { resource_type: ConfigResourceType::Broker, name: "".into() };
+        let by_default = Self::configured(image, &all_brokers).or(in_files).unwrap_or(1);
+        Self { image, by_default }
+    }
+
+    fn configured(image: &MetadataImage, resource: &ConfigResource) -> Option<usize> {
+        Self::among(image.config(resource)?)
+    }
+
+    fn among(configs: &BTreeMap<String, String>) -> Option<usize> {
+        configs.get(MIN_IN_SYNC)?.trim().parse().ok()
+    }
+
+    /// No topic needs more than this.
+    fn highest(&self) -> usize {
+        let configured = self.image.configs().values().filter_map(|configs| Self::among(&configs.0));
+        configured.fold(self.by_default.max(1), usize::max)
+    }
+
+    /// The number for a topic.
+    pub fn of_topic(&self, name: &Arc<str>) -> usize {
+        Self::configured(self.image, &ConfigResource::topic(name.clone())).unwrap_or(self.by_default).max(1)
+    }
+}

@@ -1,0 +1,210 @@
+//! Reads ZooKeeper, and asks the brokers.
+
+use std::collections::BTreeMap;
+use std::error::Error as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker_service::channel::{BrokerSettings, ChannelSecurity, Followable, ask_if_followable, describe_broker};
+use checks::{BrokerFile, ControllerFacts, Facts, MarkerState};
+use controller::failure::{CHECK_CREDENTIALS, Failure};
+use controller::{ClusterSummary, check_topic_config, gather_start_facts, look_first};
+use fencing::QuorumIdentity;
+use futures::future::join_all;
+use kafka_config::kraft_mode::{PROTOCOL_MAP, needed_at_start};
+use metadata_core::brokers::BrokerPresence;
+use metadata_core::error::{Error, ErrorKind};
+use metadata_core::id::{NodeId, Position, TimestampMs};
+use metadata_core::image::{MetadataDelta, MetadataImage};
+use metadata_core::metadata_version::MetadataVersion;
+use metadata_core::store::MetadataStore as _;
+use store_zk::access_lists::AccessLists;
+use store_zk::client::config::{PasswordEncoderSettings, ZkSettings};
+use store_zk::import::ImportError;
+use store_zk::znode::path;
+use store_zk::{ZkStore, ZkStoreOptions};
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::log_directories::compare_log_directories;
+use crate::cli::ZooKeeper;
+use crate::export::at_work;
+
+/// A cluster in ZooKeeper mode.
+#[derive(Debug, Clone)]
+pub struct Cluster {
+    /// Its id, its ZooKeeper's address, and so on.
+    pub summary: ClusterSummary,
+    /// What the rules need to know.
+    pub facts: Facts,
+}
+
+/// How long to wait for a connection to a listener.
+const CONNECTED_WITHIN: Duration = Duration::from_secs(3);
+
+fn refused(error: Error) -> Failure {
+    let step = match error.kind() {
+        ErrorKind::Unauthorized => CHECK_CREDENTIALS,
+        _ => "check the log of the ZooKeeper server, then run the same command again",
+    };
+    Failure::from(error).while_doing("can't read ZooKeeper's metadata").next(step)
+}
+
+/// Gathers the facts for all rules. `security` is for the connections to brokers.
+///
+/// # Errors
+/// There is no ZooKeeper, no cluster in it, or it refuses a read.
+pub async fn gather(
+    zookeeper: &ZooKeeper,
+    controllers: &ControllerFacts,
+    files: Vec<BrokerFile>,
+    security: &ChannelSecurity,
+) -> Result<Cluster, Failure> {
+    let Cluster { summary, mut facts } = gather_without_metadata(zookeeper, controllers, security).await?;
+    facts.zookeeper.traces = at_work(zookeeper.connector.as_ref()).await?;
+    (facts.zookeeper.foreign_znodes, facts.zookeeper.old_consumers) = find_other_users(zookeeper).await?;
+    import_metadata(zookeeper, &summary.cluster_id, &mut facts).await?;
+    let registrations = &facts.zookeeper.registrations;
+    facts.brokers.unreachable = find_unreachable(registrations).await;
+    facts.brokers.followable = ask_releases(registrations, controllers.metadata_version).await.into_iter().collect();
+    if let Some(image) = &facts.image {
+        facts.log_directories = compare_log_directories(image, &summary.cluster_id, &files);
+        let maps = registrations.keys().filter_map(|id| Some((*id, needed_at_start(image, *id).remove(PROTOCOL_MAP)?)));
+        facts.brokers.dynamic_protocol_maps = maps.collect();
+    }
+    facts.brokers.files = files;
+    Ok(Cluster { summary, facts })
+}
+
+/// Only the facts by which the start of a controller and the takeover are judged. They are gathered by the controller's own code.
+///
+/// # Errors
+/// As [`gather`].
+pub async fn gather_without_metadata(
+    zookeeper: &ZooKeeper,
+    controllers: &ControllerFacts,
+    security: &ChannelSecurity,
+) -> Result<Cluster, Failure> {
+    let summary = look_first(zookeeper.connector.as_ref()).await?;
+    // The file may be a broker's, which has the flag off until its restart.
+    let settings = ZkSettings { migration_enable: None, ..zookeeper.settings.clone() };
+    let mut facts = gather_start_facts(&MetadataImage::empty(), &zookeeper.connector, &settings, controllers).await?;
+    (facts.zookeeper.alive, facts.zookeeper.ownerless) = (summary.alive.clone(), summary.ownerless.clone());
+    facts.zookeeper.access_lists =
+        AccessLists::read(zookeeper.connector.as_ref(), &settings.client).await.map_err(refused)?;
+    let registrations = &facts.zookeeper.registrations;
+    facts.brokers.running = registrations.keys().copied().collect();
+    let chosen = controllers.inter_broker_listener.as_deref();
+    let asked =
+        registrations.iter().map(async |(id, broker)| (*id, ask_for_settings(*id, broker, chosen, security).await));
+    join_all(asked).await.into_iter().for_each(|(id, answer)| facts.brokers.add_answer(id, answer));
+    Ok(Cluster { summary, facts })
+}
+
+/// Asks where the controllers will. Until that is chosen it tries each listener, because at some of them they may be anonymous.
+async fn ask_for_settings(
+    id: NodeId,
+    broker: &BrokerPresence,
+    chosen: Option<&str>,
+    security: &ChannelSecurity,
+) -> Result<Result<BrokerSettings, String>, String> {
+    let chosen = chosen.filter(|name| broker.endpoints.contains_key(*name));
+    let (mut reasons, mut denied) = (Vec::new(), None);
+    for (name, listener) in broker.endpoints.iter().filter(|(name, _)| chosen.is_none_or(|chosen| chosen == *name)) {
+        match describe_broker(listener, id, security).await {
+            Ok(Ok(settings)) => return Ok(Ok(settings)),
+            Ok(Err(denial)) => denied = Some(denial),
+            Err(reason) => reasons.push(format!("{name}: {reason}")),
+        }
+    }
+    denied.map(Err).ok_or_else(|| reasons.join(", "))
+}
+
+/// Reads the metadata as the copy would.
+async fn import_metadata(zookeeper: &ZooKeeper, cluster_id: &str, facts: &mut Facts) -> Result<(), Failure> {
+    let quorum = QuorumIdentity { cluster_id: cluster_id.to_owned(), log_id: String::new() };
+    let options = ZkStoreOptions {
+        metadata_version: facts.controllers.metadata_version,
+        check_topic_config,
+        delete_topics: zookeeper.settings.delete_topics,
+        secret: zookeeper.settings.password_encoder.as_ref().map(PasswordEncoderSettings::password_secret),
+        ..ZkStoreOptions::new(quorum, [].into())
+    };
+    let store = ZkStore::new(Arc::clone(&zookeeper.connector), options);
+    let mut records = Vec::new();
+    (facts.image, facts.zookeeper.problems) = match store.load(&mut records).await {
+        // Nothing can be loaded without the position in `/migration`, and there is a finding on that already.
+        Err(_) if matches!(facts.zookeeper.traces.marker, MarkerState::Unreadable(_)) => (None, Vec::new()),
+        Ok(_) => {
+            let mut delta = MetadataDelta::new(&MetadataImage::empty());
+            for record in &records {
+                delta.replay(&record.record).map_err(|error| {
+                    Failure::damaged("the metadata in ZooKeeper contradicts itself").because(&error)
+                })?;
+            }
+            (Some(delta.apply(Position::START, TimestampMs(0))), Vec::new())
+        }
+        Err(error) => match error.source().and_then(|source| source.downcast_ref::<ImportError>()) {
+            Some(unreadable) => (None, unreadable.problems.clone()),
+            None => return Err(refused(error)),
+        },
+    };
+    facts.zookeeper.warnings = store.last_import().map(|imported| imported.warnings).unwrap_or_default();
+    Ok(())
+}
+
+/// The other users of this ZooKeeper: znodes that are not Kafka's, and groups of consumers before 0.9.
+async fn find_other_users(zookeeper: &ZooKeeper) -> Result<(Vec<String>, Vec<String>), Failure> {
+    let session = zookeeper.connector.connect().await?;
+    let children = |path: &'static str| {
+        let reading = session.get_children(path);
+        // A znode that is missing or can't be read counts as empty.
+        async { reading.await.map(|children| children.names).unwrap_or_default() }
+    };
+    let own =
+        |name: &String| name == "zookeeper" || path::ROOTS.iter().any(|root| root.trim_start_matches('/') == name);
+    let others = children("/").await.into_iter().filter(|name| !own(name)).map(|name| format!("/{name}")).collect();
+    let old_consumers = children("/consumers").await;
+    if let Err(error) = session.close().await {
+        tracing::debug!("the session of a look was not closed: {error}");
+    }
+    Ok((others, old_consumers))
+}
+
+/// Asks each broker, at the first of its listeners that answers.
+async fn ask_releases(
+    brokers: &BTreeMap<NodeId, BrokerPresence>,
+    version: MetadataVersion,
+) -> Vec<(NodeId, Followable)> {
+    let mut asking = JoinSet::new();
+    for (id, broker) in brokers {
+        let (id, listeners) = (*id, broker.endpoints.clone());
+        asking.spawn(async move {
+            for listener in listeners.values() {
+                if let Some(answer) = ask_if_followable(listener, version).await {
+                    return Some((id, answer));
+                }
+            }
+            None
+        });
+    }
+    asking.join_all().await.into_iter().flatten().collect()
+}
+
+/// The listeners that can't be connected to.
+async fn find_unreachable(brokers: &BTreeMap<NodeId, BrokerPresence>) -> Vec<(NodeId, String, String)> {
+    let mut trying = JoinSet::new();
+    for (id, listener) in brokers.iter().flat_map(|(id, broker)| broker.endpoints.values().map(move |it| (*id, it))) {
+        let address = listener.to_string();
+        trying.spawn(async move {
+            let why = match timeout(CONNECTED_WITHIN, TcpStream::connect(&address)).await {
+                Ok(Ok(_)) => return None,
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => format!("no answer within {} s", CONNECTED_WITHIN.as_secs()),
+            };
+            Some((id, address, why))
+        });
+    }
+    trying.join_all().await.into_iter().flatten().collect()
+}

@@ -1,0 +1,52 @@
+//! Compares the brokers' log directories on this machine with the metadata.
+
+use checks::{BrokerFile, LogDirectoryFacts};
+use metadata_core::image::MetadataImage;
+use store_kraft::log::BrokerDir;
+
+use crate::export::{BrokerLogs, judge_brokers};
+use crate::restart::disks::Disks;
+
+pub(super) fn compare_log_directories(
+    image: &MetadataImage,
+    cluster_id: &str,
+    files: &[BrokerFile],
+) -> LogDirectoryFacts {
+    let (logs, unreadable) = read_log_directories(files);
+    let judged = judge_brokers(&logs, image, cluster_id);
+    let disks = files.iter().filter_map(|file| Disks::look(&file.config.log_dirs()).ok());
+    LogDirectoryFacts {
+        unreadable,
+        problems: judged.problems,
+        unprepared: disks.flat_map(|disks| disks.to_prepare()).collect(),
+        without_topic_id: judged
+            .without_topic_id
+            .iter()
+            .map(|it| it.dir.join(&it.replica).display().to_string())
+            .collect(),
+        strays: judged.strays,
+        lost_topics: judged.lost_topics,
+    }
+}
+
+/// The log directories in brokers' files, as far as they are on this machine, with what can't be read.
+fn read_log_directories(files: &[BrokerFile]) -> (Vec<BrokerLogs>, Vec<(String, String)>) {
+    let (mut all, mut unreadable) = (Vec::new(), Vec::new());
+    for BrokerFile { name: file, config } in files {
+        let Some(id) = config.id() else { continue };
+        let mut dirs = Vec::new();
+        for path in config.log_dirs().into_iter().filter(|path| path.exists()) {
+            match BrokerDir::look(&path) {
+                // The file belongs to a broker on another machine, with the same paths.
+                Ok(dir) if dir.properties.as_ref().is_some_and(|(_, properties)| properties.node_id != id) => {}
+                // A running broker is not a problem before a migration.
+                Ok(dir) => dirs.push(BrokerDir { held_by: None, ..dir }),
+                Err(error) => unreadable.push((file.clone(), format!("{}: {error}", path.display()))),
+            }
+        }
+        if !dirs.is_empty() {
+            all.push(BrokerLogs { id, dirs });
+        }
+    }
+    (all, unreadable)
+}
