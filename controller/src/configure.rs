@@ -93,6 +93,7 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
         authorizer: serving.admin.authorizer,
         names_authorizer: serving.names_authorizer,
         principal,
+        missing_files: BTreeMap::new(),
         unchecked: unchecked.into_iter().collect(),
     })
 }

@@ -1,4 +1,5 @@
-//! The format of `sasl.jaas.config`: one login module with its options, as Kafka's `JaasConfig` reads it.
+//! The format of `sasl.jaas.config`: one login module with its options, as Kafka's `JaasConfig` reads it. A JAAS file
+//! has named sections of such modules.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -6,6 +7,9 @@ use std::str::Chars;
 
 /// Kafka's login module for SASL PLAIN.
 pub const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
+
+/// Kafka's login module for SASL SCRAM.
+pub const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 
 /// Java's login module for Kerberos.
 pub const KERBEROS_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
@@ -22,6 +26,24 @@ pub struct LoginModule {
     pub class: String,
     /// Its options, by name.
     pub options: BTreeMap<String, String>,
+}
+
+impl LoginModule {
+    /// A module of this class with these options.
+    pub fn new<'a>(class: &str, options: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        Self {
+            class: class.to_owned(),
+            options: options.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),
+        }
+    }
+
+    /// The value of `sasl.jaas.config` for it, which [`parse`] reads back.
+    pub fn text(&self) -> String {
+        let quoted =
+            |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");
+        let options = self.options.iter().map(|(name, value)| format!(" {name}=\"{}\"", quoted(value)));
+        format!("{} required{};", self.class, options.collect::<String>())
+    }
 }
 
 enum Token {
@@ -41,6 +63,37 @@ const CONTROL_FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "option
 pub fn parse(text: &str) -> Result<LoginModule, String> {
     let mut tokens = Tokens(text.chars().peekable());
     let Some(Token::Word(class)) = tokens.next()? else { return Err("it does not begin with a class".to_owned()) };
+    let module = parse_module(class, &mut tokens)?;
+    tokens.next()?.map_or(Ok(module), |_| Err("there is more than one login module".to_owned()))
+}
+
+/// The login modules of a JAAS file, by the name of their section.
+pub type Sections = BTreeMap<String, Vec<LoginModule>>;
+
+/// Parses `NAME { MODULE.. };` any number of times.
+///
+/// # Errors
+/// As [`parse`].
+pub fn parse_file(text: &str) -> Result<Sections, String> {
+    let (mut tokens, mut sections) = (Tokens(text.chars().peekable()), Sections::new());
+    while let Some(first) = tokens.next()? {
+        let (Token::Word(name) | Token::Quoted(name), Some(Token::Sign('{'))) = (first, tokens.next()?) else {
+            return Err("a section does not begin with its name and {".to_owned());
+        };
+        let modules = sections.entry(name).or_default();
+        loop {
+            match tokens.next()? {
+                Some(Token::Word(class)) => modules.push(parse_module(class, &mut tokens)?),
+                Some(Token::Sign('}')) if matches!(tokens.next()?, Some(Token::Sign(';'))) => break,
+                _ => return Err("a section does not end with };".to_owned()),
+            }
+        }
+    }
+    Ok(sections)
+}
+
+/// What follows the class, up to the semicolon.
+fn parse_module(class: String, tokens: &mut Tokens<'_>) -> Result<LoginModule, String> {
     match tokens.next()? {
         Some(Token::Word(flag)) if CONTROL_FLAGS.contains(&flag.to_ascii_lowercase().as_str()) => {}
         _ => return Err(format!("the class is followed by none of {}", CONTROL_FLAGS.join(", "))),
@@ -61,10 +114,7 @@ pub fn parse(text: &str) -> Result<LoginModule, String> {
         };
         options.insert(name, value);
     }
-    match tokens.next()? {
-        None => Ok(LoginModule { class, options }),
-        Some(_) => Err("there is more than one login module".to_owned()),
-    }
+    Ok(LoginModule { class, options })
 }
 
 struct Tokens<'a>(Peekable<Chars<'a>>);
@@ -72,11 +122,11 @@ struct Tokens<'a>(Peekable<Chars<'a>>);
 impl Tokens<'_> {
     fn next(&mut self) -> Result<Option<Token>, String> {
         let part_of_word = |c: &char| c.is_alphanumeric() || "._-$".contains(*c);
-        while self.0.next_if(|c| c.is_whitespace()).is_some() {}
+        self.skip_blanks_and_comments();
         match self.0.next() {
             None => Ok(None),
             Some(quote @ ('"' | '\'')) => self.quoted(quote).map(|text| Some(Token::Quoted(text))),
-            Some(sign @ ('=' | ';')) => Ok(Some(Token::Sign(sign))),
+            Some(sign @ ('=' | ';' | '{' | '}')) => Ok(Some(Token::Sign(sign))),
             Some(first) if part_of_word(&first) => {
                 let mut word = String::from(first);
                 while let Some(c) = self.0.next_if(part_of_word) {
@@ -85,6 +135,21 @@ impl Tokens<'_> {
                 Ok(Some(Token::Word(word)))
             }
             Some(_) => Err("a value with special characters must be in quotation marks".to_owned()),
+        }
+    }
+
+    fn skip_blanks_and_comments(&mut self) {
+        loop {
+            while self.0.next_if(|c| c.is_whitespace()).is_some() {}
+            let mut ahead = self.0.clone();
+            match (ahead.next(), ahead.next()) {
+                (Some('/'), Some('/')) => _ = ahead.find(|c| *c == '\n'),
+                (Some('/'), Some('*')) => {
+                    while ahead.find(|c| *c == '*').is_some() && ahead.next_if_eq(&'/').is_none() {}
+                }
+                _ => return,
+            }
+            self.0 = ahead;
         }
     }
 
@@ -121,6 +186,28 @@ fn open(quote: char) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_has_sections_and_comments_and_each_module_is_written_back() {
+        let text = "// the brokers\nKafkaServer { a.B required x=\"1 // 2\" /* y=\"**\" **/; c.D optional; };\n\
+                    Client {\n  e.F required password=\"\\\"\\\\\\n\"; // last\n};";
+        let sections = parse_file(text).unwrap();
+        let written: Vec<_> = sections
+            .iter()
+            .flat_map(|(name, modules)| modules.iter().map(move |it| format!("{name}: {}", it.text())))
+            .collect();
+        assert_eq!(
+            written,
+            [
+                r#"Client: e.F required password="\"\\\n";"#,
+                r#"KafkaServer: a.B required x="1 // 2";"#,
+                "KafkaServer: c.D required;"
+            ]
+        );
+        for wrong in ["KafkaServer", "KafkaServer { a.B required; }", "KafkaServer { a.B required };", "{ };"] {
+            assert!(parse_file(wrong).is_err(), "{wrong}");
+        }
+    }
 
     #[test]
     fn a_login_module_is_read_as_kafka_reads_it() {

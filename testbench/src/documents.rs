@@ -45,7 +45,8 @@ fn verbs_named(text: &str) -> impl Iterator<Item = &str> {
 /// Files of the repository that are named between backticks: the path starts with a crate, or the file is at the root.
 fn files_named(text: &str) -> impl Iterator<Item = &str> {
     let quoted = text.lines().flat_map(|line| line.split('`').skip(1).step_by(2));
-    quoted.filter(|word| {
+    // That one is the operator's.
+    quoted.filter(|word| *word != "zk2kraft.toml").filter(|word| {
         let in_a_crate = word
             .split_once('/')
             .is_some_and(|(first, _)| !first.is_empty() && repository_root().join(first).join("Cargo.toml").exists());

@@ -1,6 +1,7 @@
 //! The program that operators install: a command line around [`controller`].
 //!
 //! - [`Verb`] is the command line, with a thin module per verb; [`program`] runs it, [`cli`] is what all verbs share;
+//! - `setup` is the one file of a migration, and the secrets beside it;
 //! - [`preflight`] and [`rehearse`] show what would happen before a migration starts; [`plan`] has every step of it, and
 //!   [`report`] puts all this, and what was done, on a page for those who decide;
 //! - [`restart`] prepares a broker's restart into KRaft mode, and `roll` restarts all of them;
@@ -25,6 +26,7 @@ pub mod rehearse;
 pub mod report;
 pub mod restart;
 mod roll;
+mod setup;
 mod verb;
 
 pub use self::verb::{Verb, record_fields};

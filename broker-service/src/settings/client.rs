@@ -213,9 +213,7 @@ fn of_config(reason: String) -> String {
 fn password(mechanism: SaslMechanism, module: &jaas::LoginModule) -> Result<SaslCredentials, String> {
     let wanted = match mechanism {
         SaslMechanism::Plain => jaas::PLAIN_MODULE,
-        SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => {
-            "org.apache.kafka.common.security.scram.ScramLoginModule"
-        }
+        SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => jaas::SCRAM_MODULE,
     };
     if module.class != wanted {
         return Err(of_config(format!("{mechanism} needs the login module {wanted}")));

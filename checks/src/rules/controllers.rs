@@ -130,6 +130,13 @@ pub(super) fn refused_keytabs(facts: &Facts) -> Vec<Finding> {
     facts.controllers.refused_keytabs.iter().map(finding).collect()
 }
 
+pub(super) fn missing_files(facts: &Facts) -> Vec<Finding> {
+    let finding = |(name, how): (&String, &String)| {
+        Finding::new(Code::FileMissing, Subject::File(name.clone()), "the controllers need it", how)
+    };
+    facts.controllers.missing_files.iter().map(finding).collect()
+}
+
 pub(super) fn unchecked_files(facts: &Facts) -> Vec<Finding> {
     let finding = |(name, why): (&String, &String)| {
         Finding::new(

@@ -45,6 +45,7 @@ const RULES: &[(Rule, &[Stage])] = {
         (controllers::missing_authorizer, &[Start]),
         (controllers::missing_super_user, &[FirstStart, HandOver]),
         (controllers::refused_keytabs, &[FirstStart]),
+        (controllers::missing_files, &[]),
         (controllers::unchecked_files, &[]),
         (zookeeper::ownerless_registrations, &[Launch]),
         (zookeeper::access_lists, &[FirstStart, Takeover]),

@@ -168,7 +168,7 @@ async fn one(
 async fn zookeeper(shell: &Shell) -> Result<(ZooKeeper, ZkServer), Failure> {
     let options = ServerOptions { heap: HEAP.to_owned(), tick: TICK, ..ServerOptions::default() };
     let server = start_zookeeper(options, shell).await?;
-    let args = ZooKeeperArgs { zookeeper: Some(server.address().parse()?), zookeeper_config: None };
+    let args = ZooKeeperArgs::at(server.address().parse()?);
     Ok((for_large_work(args.open(shell)?)?, server))
 }
 

@@ -1,4 +1,4 @@
-//! Our controllers: `migrate`, each a process.
+//! Our controllers: `zk2kraft controller`, each a process.
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;

@@ -20,7 +20,8 @@ const SHOWN_MAX: usize = 300;
 /// Runs verbs with the controllers' `--data-dir`, and writes them and their output into the transcript.
 pub(crate) struct Operator<'a> {
     run: &'a Run,
-    data_dir: PathBuf,
+    /// `None` if the verbs find the controllers in `zk2kraft.toml`.
+    data_dir: Option<PathBuf>,
     commands: Cell<u32>,
 }
 
@@ -43,16 +44,26 @@ pub(crate) struct CommandOutput {
 
 impl<'a> Operator<'a> {
     pub(super) fn new(run: &'a Run, data_dir: PathBuf) -> Self {
-        Self { run, data_dir, commands: Cell::new(0) }
+        Self { run, data_dir: Some(data_dir), commands: Cell::new(0) }
+    }
+
+    /// From now on types the verbs in the run's folder, without `--data-dir`. Returns a value for `--reach` that stays on this machine.
+    pub(crate) fn rely_on_migration_file(&mut self) -> Result<String, Failure> {
+        self.data_dir = None;
+        let link = self.run.folder.join("zk2kraft");
+        std::os::unix::fs::symlink(&self.run.program, &link).map_err(Failure::unwritten(&link))?;
+        Ok("env PATH=.:$PATH HOST={host}".to_owned())
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.run.program);
         command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
-        // These run before there are controllers.
-        if !matches!(arguments.first(), Some(&("preflight" | "plan" | "rehearse"))) {
-            command.arg("--data-dir").arg(&self.data_dir);
-        }
+        match (&self.data_dir, arguments.first()) {
+            (None, _) => command.current_dir(&self.run.folder),
+            // These run before there are controllers.
+            (_, Some(&("preflight" | "plan" | "rehearse"))) => &mut command,
+            (Some(data_dir), _) => command.arg("--data-dir").arg(data_dir),
+        };
         command
     }
 

@@ -1,6 +1,7 @@
 //! The flags by which every verb finds its ZooKeeper.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use store_zk::client::ZkConnector;
 use store_zk::client::config::{ConnectString, ZkSettings};
 
 use super::shell::Shell;
+use crate::setup::MigrationFile;
 
 /// Where the ZooKeeper is.
 #[derive(Debug, Clone, Default, Args)]
@@ -25,6 +27,10 @@ pub struct ZooKeeperArgs {
     /// A controller's file, or any other with Kafka's zookeeper.connect, timeouts, zookeeper.ssl.* and password.encoder.*
     #[arg(long, value_name = "FILE")]
     pub zookeeper_config: Option<PathBuf>,
+
+    /// `zk2kraft.toml`, if it stands in for these flags, and the files that it still lacks, each with what to do.
+    #[arg(skip)]
+    pub(crate) from_file: Option<Box<(MigrationFile, BTreeMap<String, String>)>>,
 }
 
 /// A ZooKeeper that a verb works with.
@@ -47,6 +53,11 @@ impl ZooKeeper {
 }
 
 impl ZooKeeperArgs {
+    /// Only a ZooKeeper, without a file.
+    pub fn at(zookeeper: ConnectString) -> Self {
+        Self { zookeeper: Some(zookeeper), ..Self::default() }
+    }
+
     /// Where the ZooKeeper is; `None` if no flag names one. Opens no connection.
     ///
     /// # Errors
@@ -122,7 +133,7 @@ impl ZooKeeperArgs {
     pub fn open(&self, shell: &Shell) -> Result<ZooKeeper, Failure> {
         self.named(shell)?.ok_or_else(|| {
             Failure::usage("no ZooKeeper is named")
-                .next("add --zookeeper HOST:PORT[,..][/chroot] or --zookeeper-config FILE")
+                .next("add --zookeeper HOST:PORT[,..][/chroot] or --zookeeper-config FILE, or run this in the folder with zk2kraft.toml")
         })
     }
 }
@@ -156,6 +167,7 @@ mod tests {
         ZooKeeperArgs {
             zookeeper: zookeeper.map(|connect| connect.parse().unwrap()),
             zookeeper_config: config.map(Path::to_path_buf),
+            from_file: None,
         }
     }
 

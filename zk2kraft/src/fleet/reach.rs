@@ -16,6 +16,7 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use super::{ANSWER_WITHIN, leader_dir};
+use crate::setup::MigrationFile;
 
 /// How long a machine may take to answer: a login with ssh can be slow.
 const REACHED_WITHIN: Duration = Duration::from_secs(30);
@@ -23,16 +24,22 @@ const REACHED_WITHIN: Duration = Duration::from_secs(30);
 /// How other machines are reached by default.
 pub(crate) const REACH: &str = "ssh {host}";
 
+/// No directory has this name, which stands for those in `zk2kraft.toml`.
+const UNNAMED: &str = "zk2kraft.toml:";
+
 /// Where the controllers are, for verbs that ask a running one.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ControllersArgs {
     /// The active controller's data directory, or the parent folder of several. For controllers on other machines name
-    /// these, too: one,two,three:/var/lib/zk2kraft
-    #[arg(long, value_name = "DIR")]
+    /// these, too: one,two,three:/var/lib/zk2kraft. By default those in zk2kraft.toml
+    #[arg(long, value_name = "DIR", default_value = UNNAMED, hide_default_value = true)]
     pub(crate) data_dir: PathBuf,
     /// How to run a program on another machine; {host} stands for its name in --data-dir
     #[arg(long, value_name = "COMMAND", default_value = REACH)]
     pub(crate) reach: String,
+    /// What `zk2kraft.toml` says, if it stands in for these flags.
+    #[arg(skip)]
+    pub(crate) from_file: Option<Box<MigrationFile>>,
 }
 
 /// A controller that can be asked.
@@ -52,7 +59,12 @@ pub enum Place {
 impl ControllersArgs {
     /// The controllers of a data directory on this machine, or of the folder of several.
     pub fn here(data_dir: &Path) -> Self {
-        Self { data_dir: data_dir.to_owned(), reach: String::new() }
+        Self { data_dir: data_dir.to_owned(), reach: String::new(), from_file: None }
+    }
+
+    /// Whether the operator has named no controllers.
+    pub(crate) fn is_unnamed(&self) -> bool {
+        self.data_dir == Path::new(UNNAMED)
     }
 
     /// The directory, if it is on this machine.
@@ -71,6 +83,11 @@ impl ControllersArgs {
     /// # Errors
     /// The directory's name would not arrive there as it is.
     fn elsewhere(&self) -> Result<Option<Vec<Place>>, Failure> {
+        if let Some(MigrationFile { reach, controllers, .. }) = self.from_file.as_deref() {
+            return Ok(Some(
+                controllers.members().map(|(id, host)| Place::there(reach, host, &controllers.data_dir(id))).collect(),
+            ));
+        }
         let Some((hosts, dir)) = self.machines() else { return Ok(None) };
         let is_plain = |text: &str| {
             !text.is_empty() && text.chars().all(|char| char.is_ascii_alphanumeric() || "/._-@:+=~[]".contains(char))
@@ -80,11 +97,7 @@ impl ControllersArgs {
                 .why("names of machines and directories may have letters, digits and /._-@:+=~[] there")
                 .next("write it as one,two,three:/var/lib/zk2kraft"));
         }
-        let there = |host: &str| Place::There {
-            host: host.to_owned(),
-            command: format!("{} zk2kraft connect --data-dir {dir}", self.reach.replace("{host}", host)),
-        };
-        Ok(Some(hosts.split(',').map(there).collect()))
+        Ok(Some(hosts.split(',').map(|host| Place::there(&self.reach, host, dir)).collect()))
     }
 
     /// The controller that leads. On this machine it may also be one that does not run.
@@ -99,6 +112,9 @@ impl ControllersArgs {
         let (mut reasons, mut steps) = (Vec::new(), Vec::new());
         while let Some((status, place)) = looks.next().await {
             match status {
+                Ok(status) if let Some(file) = self.from_file.as_ref().filter(|it| it.cluster != status.cluster_id) => {
+                    return Err(file.refuse_cluster(&status.cluster_id, &format!("the controller at {place}")));
+                }
                 Ok(status) if status.quorum.as_ref().is_none_or(|quorum| quorum.leader == Some(status.node_id)) => {
                     return Ok(place);
                 }
@@ -113,7 +129,7 @@ impl ControllersArgs {
         Err(steps
             .into_iter()
             .fold(Failure::blocked("no controller leads").whys(reasons), Failure::next)
-            .next("--data-dir must name all machines, and most of the controllers must run; an election takes seconds")
+            .next("all machines must be named, and most of the controllers must run; an election takes seconds")
             .next(
                 "they stop after a rollback or a hand-over: `status` on one of their machines shows whether it was one",
             ))
@@ -167,6 +183,13 @@ pub enum Asked<'a, T> {
 }
 
 impl Place {
+    fn there(reach: &str, host: &str, dir: &str) -> Self {
+        Self::There {
+            host: host.to_owned(),
+            command: format!("{} zk2kraft connect --data-dir {dir}", reach.replace("{host}", host)),
+        }
+    }
+
     /// Sends a request to the controller there.
     ///
     /// # Errors
@@ -276,7 +299,7 @@ mod on_files {
 
     async fn refusal(printed: &str) -> Failure {
         let reach = format!("zk2kraft() {{ printf '%s' '{printed}' >&2; exit 1; }};");
-        ControllersArgs { data_dir: "b,a:/d".into(), reach }.leader().await.unwrap_err()
+        ControllersArgs { from_file: None, data_dir: "b,a:/d".into(), reach }.leader().await.unwrap_err()
     }
 
     #[tokio::test]

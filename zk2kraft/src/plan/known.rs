@@ -1,16 +1,15 @@
 //! The facts from which a runbook is made.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
 use checks::{Finding, Severity, grouped};
 use controller::BrokerModes;
 use controller::roll::{RollQuestion, Schedule, schedule};
 use kafka_config::SecurityProtocol;
 use metadata_core::foreign_text::ShellCommand;
-use metadata_core::metadata_version::MetadataVersion;
 
 use crate::preflight::Cluster;
+use crate::setup::MigrationFile;
 
 /// How far a migration is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,26 +32,10 @@ pub enum Reached {
 pub struct Choices {
     /// The controllers' ids, and their machines.
     pub controllers: Vec<(i32, String)>,
-    /// The flags with which verbs find the controllers.
+    /// `zk2kraft.toml`, once it is written.
+    pub(crate) file: Option<MigrationFile>,
+    /// The flags with which verbs find the controllers, if the operator has named them that way.
     pub controllers_flags: ShellCommand,
-    /// The flags with which they find ZooKeeper.
-    pub zookeeper_flags: ShellCommand,
-    /// The value of `--zookeeper`, or a placeholder if nothing names ZooKeeper.
-    pub zookeeper: Option<String>,
-    /// The file with what the controllers share, if one was named.
-    pub file: Option<PathBuf>,
-    /// The file with a client's settings for the brokers, if one was named.
-    pub client_file: Option<PathBuf>,
-    /// The metadata version, unless it is the default.
-    pub metadata_version: Option<MetadataVersion>,
-    /// `listener.security.protocol.map` in that file.
-    pub protocol_map: Option<String>,
-    /// Whether that file has settings that running brokers hide, so that the controllers need a broker's file.
-    pub has_hidden_settings: bool,
-    /// `--broker-client-config`, if it was given.
-    pub client_flag: ShellCommand,
-    /// `--metadata-version`, unless it is the default.
-    pub version_flag: ShellCommand,
     /// `--broker-config` for each of the brokers' files.
     pub files_flags: ShellCommand,
     /// The listener between brokers, if the operator has named it.

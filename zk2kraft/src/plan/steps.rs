@@ -3,7 +3,6 @@
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
-use super::commands::RELEASE;
 use super::{Known, Need, Reached, Restart, Runbook, State, Step, When, in_hours};
 
 pub(crate) const HALF_WAY: &str = "You can stop after any broker and go on days later, as long as ZooKeeper and the \
@@ -55,16 +54,13 @@ impl Known {
             "{}, each with 2 cores, {memory} GiB of memory and 20 GiB of disk. Apache Kafka's own controllers run there afterwards",
             hosts.join(", ")
         );
-        let mut accounts = vec![
-            "`ssh` and `sudo` on all machines for the operator",
-            "the brokers' login at ZooKeeper for the controllers, if they have one",
-        ];
-        if self.is_secured() {
-            accounts.push(
-                "a login of the controllers at the brokers (`zk2kraft.client.*`), among their `super.users`; with Kerberos a keytab for each",
-            );
-            accounts.push("a certificate for each controller, which brokers and clients trust");
-            accounts.push("another one for the quorum, with its host name, from an authority that signs nothing else");
+        let mut accounts = vec!["`ssh` and `sudo` on all machines for the operator"];
+        if self.has_tls() {
+            accounts
+                .push("a certificate for each controller, which brokers and clients trust: `init` writes the requests");
+        }
+        if self.listeners.values().any(|protocol| protocol.sasl) {
+            accounts.push("with Kerberos, a keytab for each controller");
         }
         let needs = [("Machines", machines), ("Ports", self.ports()), ("Accounts", accounts.join("; "))];
         needs.map(|(thing, what)| Need { thing, what }).into()
@@ -76,31 +72,31 @@ impl Known {
             _ if self.reached >= Reached::DualWrite => (State::Done, "Check the cluster"),
             (1.., _) => (State::Blocked, "Check the cluster, and fix its blockers"),
             (0, None) => {
-                (State::Blocked, "Check the cluster, with `--inter-broker-listener`: no broker said which one it is")
+                (State::Blocked, "Check the cluster: no broker has said which listener is the one between them")
             }
             (0, Some(_)) => (State::Done, "Check the cluster"),
         };
         let start = "Start a controller on each machine. They read ZooKeeper, and write nothing";
-        let requires = "the machines, ports and accounts are there; docs/install.md shows how to run this as a service";
-        let (started, requires) = match (self.reached, self.lacking_in_file()) {
-            (Reached::Nothing, Some(lacking)) => (State::Blocked, format!("{lacking}; {requires}")),
-            (Reached::Controllers, _) if self.lacks_controllers => (State::Open, requires.to_owned()),
-            _ => (self.state(Reached::Controllers), requires.to_owned()),
+        let requires = "the machines and ports are there, and have the package (docs/install.md). This prints the commands for each".to_owned();
+        let started = if self.reached == Reached::Controllers && self.lacks_controllers {
+            State::Open
+        } else {
+            self.state(Reached::Controllers)
         };
         vec![
-            step(checked, check, vec![self.preflight()]),
-            step(State::Unknown, "Rehearse the migration and the way back, in memory", vec![self.checking("rehearse")]),
-            Step {
-                requires,
-                back: "stop the controllers".to_owned(),
-                ..step(started, start, self.start_controllers())
-            },
+            step(checked, check, self.preflight()),
+            step(
+                State::Unknown,
+                "Rehearse the migration and the way back, in memory",
+                vec![shell_command!("zk2kraft rehearse")],
+            ),
+            Step { requires, back: "stop the controllers".to_owned(), ..step(started, start, vec![Self::render()]) },
         ]
     }
 
     fn takeover(&self) -> Vec<Step> {
         let state = if self.is_taking_over { State::Open } else { self.state(Reached::DualWrite) };
-        let backup = shell_command!("zk2kraft backup{} --to zookeeper.backup", self.choices.zookeeper_flags);
+        let backup = shell_command!("zk2kraft backup --to zookeeper.backup");
         let copy_minutes = 1 + self.partitions as u64 / 500_000;
         if self.choices.migration_mode {
             let what = "Restart each broker with migration settings (docs/migration-mode.md). After the last one the \
@@ -195,8 +191,9 @@ impl Known {
         let what = format!("Restart each of the {all} brokers in KRaft mode, as Kafka 4");
         Step {
             requires: format!(
-                "each broker's machine has `restart-in-kraft-mode` (docs/cli/roll.md), and the new release in `{RELEASE}`. \
-                 For another folder, or for Kafka 3.9, change the command. `roll` checks that every replica is in sync"
+                "each broker's machine has `restart-in-kraft-mode` (docs/cli/roll.md), and the new release in `{}`. \
+                 For another folder, or for Kafka 3.9, change the command. `roll` checks that every replica is in sync",
+                self.release()
             ),
             clients: OF_A_RESTART,
             back: format!(
@@ -210,10 +207,14 @@ impl Known {
 
     fn afterwards(&self) -> Vec<Step> {
         let step = |state, what: &str, commands| Step::new(When::Afterwards, state, what, commands);
-        let dirs = || self.choices.controllers.iter().map(|(id, _)| format!("/var/lib/zk2kraft/{id}"));
-        let start = dirs().map(|dir| shell_command!("kafka-server-start.sh {}/kafka.properties", dir));
-        let check = dirs().take(1).map(|dir| {
-            shell_command!("zk2kraft hand-over --to 4.4 --wait 120 --data-dir {}{}", dir, self.choices.client_flag)
+        let dirs = || self.choices.controllers.iter().map(|(id, _)| (*id, self.data_dir(*id)));
+        let start = dirs().map(|(_, dir)| shell_command!("kafka-server-start.sh {}/kafka.properties", dir));
+        let check = dirs().take(1).map(|(id, dir)| {
+            shell_command!(
+                "zk2kraft hand-over --to 4.4 --wait 120 --data-dir {} --broker-client-config {}",
+                dir,
+                self.controller_file(id)
+            )
         });
         let finalize = "Compare every znode with the log, and end the migration. ZooKeeper can then be shut down";
         let clients = "new topics and leader elections wait until Kafka's controllers run";
@@ -235,7 +236,7 @@ impl Known {
                 )
             },
             Step {
-                requires: "Kafka's user owns the directory and its parent: `chown -R kafka: /var/lib/zk2kraft`"
+                requires: "Kafka's user owns the directories: `chown -R kafka: /var/lib/zk2kraft /etc/zk2kraft`"
                     .to_owned(),
                 back: "there is none".to_owned(),
                 ..step(

@@ -1,9 +1,6 @@
-use std::collections::BTreeSet;
-
 use controller::BrokerModes;
 use controller::roll::Schedule;
 use kafka_config::SecurityProtocol;
-use kafka_config::controller_config::{ControllerConfig, keys};
 use metadata_core::shell_command;
 
 use super::*;
@@ -14,10 +11,6 @@ fn known() -> Known {
     let choices = Choices {
         controllers: vec![(3000, "a".to_owned()), (3001, "b".to_owned())],
         controllers_flags: shell_command!(" --data-dir a,b:/d"),
-        zookeeper_flags: shell_command!(" --zookeeper z:2181/kafka"),
-        zookeeper: Some("z:2181/kafka".to_owned()),
-        client_flag: shell_command!(" --broker-client-config c"),
-        version_flag: shell_command!(" --metadata-version 3.8"),
         files_flags: shell_command!(" --broker-config 1.properties"),
         restart_minutes: 25,
         ..Choices::default()
@@ -67,31 +60,6 @@ fn a_step_is_done_only_if_the_cluster_shows_it() {
 }
 
 #[test]
-fn controllers_are_not_started_with_a_file_that_they_would_refuse() {
-    for (map, lacking) in [
-        ("CLIENTS:SSL,CONTROLLER:SASL_SSL", None),
-        ("CLIENTS:SSL,CONTROLLER:PLAINTEXT", None),
-        ("CLIENTS:SSL", Some("CONTROLLER:SSL,INTERNAL:PLAINTEXT,CLIENTS:SSL`")),
-        ("CONTROLLER:SASL_SSL", Some("CONTROLLER:SASL_SSL,INTERNAL:PLAINTEXT,CLIENTS:SSL`")),
-    ] {
-        let choices = Choices { protocol_map: Some(map.to_owned()), ..known().choices };
-        let start = Runbook::of(&Known { choices, ..known() }).steps.swap_remove(2);
-        assert_eq!(start.state, if lacking.is_some() { State::Blocked } else { State::Open }, "{map}");
-        assert!(lacking.is_none_or(|line| start.requires.contains(line)), "{}", start.requires);
-    }
-}
-
-#[test]
-fn controllers_are_given_a_brokers_file_only_if_the_brokers_hide_settings() {
-    for has_hidden_settings in [false, true] {
-        let known = Known { choices: Choices { has_hidden_settings, ..known().choices }, ..known() };
-        let start = Runbook::of(&known).steps.swap_remove(2);
-        let with_file = start.commands.iter().filter(|command| command.contains(keys::BROKER_FILE)).count();
-        assert_eq!(with_file, if has_hidden_settings { 2 } else { 0 }, "{:?}", start.commands);
-    }
-}
-
-#[test]
 fn the_night_is_as_long_as_the_restarts_that_remain() {
     let under_way = Known { reached: Reached::DualWrite, ..known() };
     for (known, time) in [(known(), "51 min"), (under_way, "50 min"), (in_migration_mode(), "2 h 6 min")] {
@@ -99,52 +67,24 @@ fn the_night_is_as_long_as_the_restarts_that_remain() {
     }
 }
 
-/// Runs the commands of a plan with `zk2kraft` printing its arguments, and `/etc/zk2kraft` replaced. Returns what was printed, and the
-/// file of controller 3001.
-fn run_commands(known: Known) -> (String, ControllerConfig) {
-    let folder = tempfile::tempdir().unwrap();
-    let write = |name: &str, text: &str| {
-        std::fs::write(folder.path().join(name), text).unwrap();
-        Some(folder.path().join(name))
-    };
-    let (file, client_file) = (write("shared", "num.partitions=4"), write("client", "# a login\nsasl.mechanism=PLAIN"));
-    let known = Known { choices: Choices { file, client_file, ..known.choices.clone() }, ..known };
-    let commands = Runbook::of(&known).steps.into_iter().flat_map(|step| step.commands);
-    let script: Vec<_> = commands.filter(|it| !it.starts_with("kafka-")).map(|it| it.to_string()).collect();
-    let script = script.join("\n").replace("/etc/zk2kraft", folder.path().to_str().unwrap());
-    let script = format!("zk2kraft() {{ printf '%s\\n' \"$@\"; }}\n{script}");
-    let output = std::process::Command::new("sh").args(["-ec", &script]).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    (String::from_utf8(output.stdout).unwrap(), ControllerConfig::read(&folder.path().join("3001.properties")).unwrap())
-}
-
 #[test]
-fn every_command_can_be_typed_and_the_controllers_get_the_listeners_of_this_cluster() {
+fn every_command_can_be_typed_and_the_ports_are_those_of_this_clusters_listeners() {
     let with_mtls = Known { with_mtls: ["CLIENTS".to_owned()].into(), ..known() };
-    for (known, relays) in
-        [(known(), &["CLIENTS", "INTERNAL"][..]), (with_mtls, &["INTERNAL"]), (in_migration_mode(), &[])]
-    {
+    for (known, has_clients) in [(known(), true), (with_mtls, false), (in_migration_mode(), false)] {
         let commands = Runbook::of(&known).steps.into_iter().flat_map(|step| step.commands);
-        commands.filter(|it| it.starts_with("zk2kraft")).for_each(|command| assert_can_be_typed(&command));
-        let (_, ControllerConfig { listener, quorum, .. }) = run_commands(known);
-        assert_eq!((listener.as_deref(), quorum.inter_broker_listener()), (Some("b:9093"), "INTERNAL"));
-        assert_eq!(quorum.relays.keys().collect::<Vec<_>>(), relays);
-        assert_eq!(quorum.client().iter().collect::<Vec<_>>(), [("sasl.mechanism", "PLAIN")]);
-        assert_eq!(
-            ["num.partitions", "zookeeper.connect"].map(|key| quorum.properties.get(key)),
-            [Some("4"), Some("z:2181/kafka")]
-        );
+        commands.filter(|it| !it.starts_with("kafka-")).for_each(|command| assert_can_be_typed(&command));
+        assert_eq!(known.ports().contains("9094 for clients of CLIENTS"), has_clients, "{}", known.ports());
     }
 }
 
 #[test]
-fn a_listeners_name_is_never_shell_syntax() {
-    let (between, clients) = ("A;ECHO INJECTED;#".to_owned(), "B'$(ECHO INJECTED)\nNODE.ID=7");
-    let listeners = [&between, clients].map(|name| (name.to_owned(), SecurityProtocol::PLAINTEXT)).into();
-    let (words, config) = run_commands(Known { listeners, inter_broker_listener: Some(between.clone()), ..known() });
-    assert_eq!(
-        words.lines().filter(|word| word.contains("INJECTED")).collect::<BTreeSet<_>>(),
-        [between.as_str()].into()
-    );
-    assert_eq!(config.quorum.relays.keys().collect::<Vec<_>>(), [&between, clients]);
+fn a_name_from_zookeeper_is_never_shell_syntax() {
+    let host = "a;echo injected;#'$(echo injected)";
+    let known = Known { addresses: [(1, format!("{host}:9092"))].into(), ..known() };
+    let commands = Runbook::of(&known).steps.into_iter().flat_map(|step| step.commands);
+    let script: Vec<_> = commands.filter(|it| it.starts_with("zk2kraft")).map(|it| it.to_string()).collect();
+    let script = format!("zk2kraft() {{ printf '%s\\n' \"$@\"; }}\n{}", script.join("\n"));
+    let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+    let words = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(words.lines().filter(|word| word.contains("injected")).collect::<Vec<_>>(), [host]);
 }

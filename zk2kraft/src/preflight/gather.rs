@@ -67,7 +67,6 @@ pub async fn gather(
     import_metadata(zookeeper, &summary.cluster_id, &mut facts).await?;
     let registrations = &facts.zookeeper.registrations;
     facts.brokers.unreachable = find_unreachable(registrations).await;
-    facts.brokers.followable = ask_releases(registrations, controllers.metadata_version).await.into_iter().collect();
     if let Some(image) = &facts.image {
         facts.log_directories = compare_log_directories(image, &summary.cluster_id, &files);
         let maps = registrations.keys().filter_map(|id| Some((*id, needed_at_start(image, *id).remove(PROTOCOL_MAP)?)));
@@ -86,15 +85,29 @@ pub async fn gather_without_metadata(
     controllers: &ControllerFacts,
     security: &ChannelSecurity,
 ) -> Result<Cluster, Failure> {
+    let mut cluster = gather_from_brokers(zookeeper, controllers, security).await?;
+    let lists = AccessLists::read(zookeeper.connector.as_ref(), &zookeeper.settings.client).await;
+    cluster.facts.zookeeper.access_lists = lists.map_err(refused)?;
+    Ok(cluster)
+}
+
+/// The part of that which does not grow with the number of partitions.
+///
+/// # Errors
+/// As [`gather`].
+pub async fn gather_from_brokers(
+    zookeeper: &ZooKeeper,
+    controllers: &ControllerFacts,
+    security: &ChannelSecurity,
+) -> Result<Cluster, Failure> {
     let summary = look_first(zookeeper.connector.as_ref()).await?;
     // The file may be a broker's, which has the flag off until its restart.
     let settings = ZkSettings { migration_enable: None, ..zookeeper.settings.clone() };
     let mut facts = gather_start_facts(&MetadataImage::empty(), &zookeeper.connector, &settings, controllers).await?;
     (facts.zookeeper.alive, facts.zookeeper.ownerless) = (summary.alive.clone(), summary.ownerless.clone());
-    facts.zookeeper.access_lists =
-        AccessLists::read(zookeeper.connector.as_ref(), &settings.client).await.map_err(refused)?;
     let registrations = &facts.zookeeper.registrations;
     facts.brokers.running = registrations.keys().copied().collect();
+    facts.brokers.followable = ask_releases(registrations, controllers.metadata_version).await.into_iter().collect();
     let chosen = controllers.inter_broker_listener.as_deref();
     let asked =
         registrations.iter().map(async |(id, broker)| (*id, ask_for_settings(*id, broker, chosen, security).await));

@@ -12,7 +12,7 @@ const SHOWN_MAX: usize = 10;
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    zookeeper: ZooKeeperArgs,
+    pub(super) zookeeper: ZooKeeperArgs,
 
     /// The file to create, or - for standard output. Only you can read the file, because it contains credentials
     #[arg(long, value_name = "FILE")]

@@ -18,7 +18,7 @@ use crate::follow::{Followed, Until, follow};
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    controllers: ControllersArgs,
+    pub(super) controllers: ControllersArgs,
 
     /// Used only if no process holds the directory, because a running controller knows its ZooKeeper
     #[command(flatten)]

@@ -17,7 +17,7 @@ const ELECTED_WITHIN: Duration = Duration::from_secs(30);
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    controllers: ControllersArgs,
+    pub(super) controllers: ControllersArgs,
     /// Give the brokers their own controller back unless all of them work with the new ones within this time
     #[arg(long, value_name = "SECONDS", default_value_t = GoOrder::default().within_seconds, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     within: u64,

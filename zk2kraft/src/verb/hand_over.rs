@@ -18,7 +18,7 @@ use crate::fleet::{ControllersArgs, leader_dir, members_in};
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    controllers: ControllersArgs,
+    pub(super) controllers: ControllersArgs,
 
     /// The release of Apache Kafka that takes over: 3.9, 4.0 or later
     #[arg(long, value_name = "RELEASE", required_unless_present_any = ["undo", "left_behind"])]

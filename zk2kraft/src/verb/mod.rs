@@ -3,6 +3,7 @@
 mod backup;
 mod connect;
 mod controller;
+mod defaults;
 mod directory;
 mod dump_log;
 mod export;
@@ -10,6 +11,7 @@ mod finalize;
 mod go;
 mod hand_over;
 mod help;
+mod init;
 mod manual;
 mod next;
 mod output;
@@ -31,7 +33,7 @@ use std::sync::Arc;
 use ::controller::Interceptor;
 use clap::Subcommand;
 
-use crate::cli::{Shell, VerbResult};
+use crate::cli::{Outcome, Shell, VerbResult};
 use crate::program::{Verbs, on_tokio};
 
 pub use self::dump_log::record_fields;
@@ -39,6 +41,8 @@ pub use self::dump_log::record_fields;
 /// The verbs of the command line.
 #[derive(Subcommand)]
 pub enum Verb {
+    /// Ask the cluster how it is set up, and write zk2kraft.toml and a folder of secrets. Other verbs find them by themselves
+    Init(init::Args),
     /// Find what would delay a migration, make it fail, or surprise you. Writes nothing anywhere
     Preflight(Box<preflight::PreflightArgs>),
     /// Rehearse the whole migration, rollback included, on an in-memory copy of your ZooKeeper. Writes nothing to
@@ -93,8 +97,10 @@ impl Verb {
     ///
     /// # Errors
     /// The verb's own errors.
-    pub fn run_with(self, interceptor: Option<Arc<dyn Interceptor>>, shell: &Shell) -> VerbResult {
+    pub fn run_with(mut self, interceptor: Option<Arc<dyn Interceptor>>, shell: &Shell) -> VerbResult {
+        on_tokio(async { self.take_defaults().await.map(|()| Outcome::done()) })?;
         match self {
+            Self::Init(args) => on_tokio(init::run(args, shell)),
             Self::Preflight(args) => on_tokio(preflight::run(*args, shell)),
             Self::Rehearse(args) => on_tokio(rehearse::run(*args, shell)),
             Self::Plan(args) => on_tokio(plan::run(*args, shell)),

@@ -20,7 +20,7 @@ use crate::restart::prepare::{Checks, prepare};
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    controllers: ControllersArgs,
+    pub(super) controllers: ControllersArgs,
     /// A broker's current configuration file: check this broker, and write its configuration for KRaft mode
     #[arg(long, value_name = "FILE", requires = "write")]
     broker_config: Option<PathBuf>,

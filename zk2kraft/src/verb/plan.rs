@@ -19,7 +19,7 @@ use crate::report::runbook_page;
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    examined: preflight::Args,
+    pub(super) examined: preflight::Args,
 
     #[command(flatten)]
     night: NightArgs,
@@ -44,7 +44,7 @@ pub(super) struct NightArgs {
     #[arg(long, value_name = "NAME")]
     pub(super) name: Option<String>,
 
-    /// The controllers' machines, one for each of --node-ids
+    /// The controllers' machines, one for each of --node-ids, unless zk2kraft.toml has them
     #[arg(long, value_name = "HOST,..", value_delimiter = ',')]
     machines: Vec<String>,
 
@@ -72,15 +72,16 @@ impl NightArgs {
                     .next("name as many in --machines as in --node-ids"));
             }
         };
+        let choices = args.choices()?;
+        let in_file = choices
+            .file
+            .as_ref()
+            .map(|file| file.controllers.members().map(|(id, host)| (id.0, host.to_owned())).collect());
         let choices = Choices {
-            controllers_flags: shell_command!(
-                " --data-dir {}:/var/lib/zk2kraft --reach 'ssh {{host}} sudo'",
-                machines.join(",")
-            ),
-            controllers: ids.iter().copied().zip(machines).collect(),
+            controllers: in_file.unwrap_or_else(|| ids.iter().copied().zip(machines).collect()),
             at_once: self.at_once,
             restart_minutes: self.restart_minutes.into(),
-            ..args.choices()?
+            ..choices
         };
         Ok(Known { choices, ..Known::default() })
     }
@@ -121,7 +122,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
 
 /// Adds how far the controllers are. Returns the id of their cluster.
 async fn ask_controllers(known: &mut Known, data_dir: &Path, reach: &str) -> Result<String, Failure> {
-    let controllers = ControllersArgs { data_dir: data_dir.to_owned(), reach: reach.to_owned() };
+    let controllers = ControllersArgs { data_dir: data_dir.to_owned(), reach: reach.to_owned(), from_file: None };
     let leader = controllers.leader().await?;
     let status = status::of_one(&leader).await?.report;
     known.reached = match &leader {

@@ -8,7 +8,6 @@ use controller::failure::Failure;
 use controller::words::counted;
 use controller::{describe_controllers, read_client_security};
 use kafka_config::BrokerConfig;
-use kafka_config::kraft_mode::PROTOCOL_MAP;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::shell_command;
@@ -25,21 +24,21 @@ const SHOWN_MAX: usize = 10;
 #[derive(clap::Args)]
 pub struct PreflightArgs {
     #[command(flatten)]
-    checks: Args,
+    pub(super) checks: Args,
 
     /// Explain this code of a finding, for example BROKER_ABSENT, and check nothing
     #[arg(long, value_name = "CODE", exclusive = true)]
-    explain: Option<String>,
+    pub(super) explain: Option<String>,
 }
 
 #[derive(clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]
-    zookeeper: ZooKeeperArgs,
+    pub(super) zookeeper: ZooKeeperArgs,
 
     /// Check this file, written by `backup` or `rehearse --dump`, instead of a live ZooKeeper
     #[arg(long, value_name = "FILE")]
-    from: Option<PathBuf>,
+    pub(super) from: Option<PathBuf>,
 
     /// The brokers' server.properties, to check their settings too, for example brokers/*.properties
     #[arg(long, value_name = "FILE", num_args = 1..)]
@@ -98,9 +97,11 @@ impl WayArgs {
         if let Some(name) = &self.inter_broker_listener {
             facts.inter_broker_listener = Some(name.to_uppercase());
         }
-        if self.migration_mode {
+        if self.migration_mode || file.from_file.as_ref().is_some_and(|it| it.0.brokers.migration_mode) {
             facts.procedure = Procedure::MigrationMode;
         }
+        let missing = file.from_file.iter().flat_map(|it| &it.1);
+        facts.missing_files = missing.map(|(name, how)| (format!("secrets/{name}"), how.clone())).collect();
         Ok(facts)
     }
 }
@@ -118,38 +119,16 @@ impl Args {
         &self.node_ids
     }
 
-    /// These flags, for the commands of a plan.
+    /// What a plan has to know of these flags.
     ///
     /// # Errors
     /// The controllers' file can't be read.
     pub(super) fn choices(&self) -> Result<Choices, Failure> {
-        let ZooKeeperArgs { zookeeper, zookeeper_config } = &self.zookeeper;
-        // A plan that is made from a backup does not know the address.
-        let unknown = zookeeper_config.is_none().then(|| "ZOOKEEPER:2181".to_owned());
-        let connect = zookeeper
-            .as_ref()
-            .map(ToString::to_string)
-            .or(unknown.clone())
-            .map(|it| shell_command!(" --zookeeper {}", it));
-        let file = zookeeper_config.as_ref().map(|file| shell_command!(" --zookeeper-config {}", file));
-        let client =
-            self.way.broker_client_config.as_ref().map(|file| shell_command!(" --broker-client-config {}", file));
-        let version = Some(self.metadata_version).filter(|it| *it != MetadataVersion::LATEST_PRODUCTION);
-        let plan = self.way.controllers(&self.zookeeper)?;
+        let controllers = self.way.controllers(&self.zookeeper)?;
         Ok(Choices {
-            file: zookeeper_config.clone(),
-            zookeeper: zookeeper.as_ref().map(ToString::to_string).or(unknown.clone()),
-            client_file: self.way.broker_client_config.clone(),
-            metadata_version: version,
-            has_hidden_settings: plan.file.cluster.has_hidden(),
-            protocol_map: plan.file.get(PROTOCOL_MAP).map(str::to_owned),
-            zookeeper_flags: connect.into_iter().chain(file).collect(),
-            client_flag: client.unwrap_or_default(),
-            version_flag: version
-                .map(|it| shell_command!(" --metadata-version {}", it.to_string()))
-                .unwrap_or_default(),
-            inter_broker_listener: plan.inter_broker_listener,
-            migration_mode: self.way.migration_mode,
+            file: self.zookeeper.from_file.as_ref().map(|it| it.0.clone()),
+            inter_broker_listener: controllers.inter_broker_listener,
+            migration_mode: controllers.procedure == Procedure::MigrationMode,
             files_flags: self.broker_config.iter().map(|file| shell_command!(" --broker-config {}", file)).collect(),
             ..Choices::default()
         })

@@ -17,11 +17,11 @@ use crate::rehearse::{Stage, rehearse};
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    zookeeper: ZooKeeperArgs,
+    pub(super) zookeeper: ZooKeeperArgs,
 
     /// Rehearse on this file, written by --dump or `backup`, instead of a live ZooKeeper
     #[arg(long, value_name = "FILE")]
-    from: Option<PathBuf>,
+    pub(super) from: Option<PathBuf>,
 
     /// Save the metadata to this new file, with every secret replaced: for a bug report, or for --from
     #[arg(long, value_name = "FILE")]

@@ -24,14 +24,14 @@ use crate::report::{MigrationAccount, Report, Stage, page};
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    examined: preflight::Args,
+    pub(super) examined: preflight::Args,
 
     #[command(flatten)]
     night: NightArgs,
 
     /// A controller's data directory, zk2kraft's or Apache Kafka's: report what was done so far instead of rehearsing
     #[arg(long, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
+    pub(super) data_dir: Option<PathBuf>,
 
     /// Copies of audit.jsonl from the directories of the other controllers: each has who did what while it was the leader
     #[arg(long, value_name = "FILE", num_args = 1.., requires = "data_dir")]

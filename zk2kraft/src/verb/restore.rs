@@ -14,7 +14,7 @@ use crate::cli::{Outcome, Shell, VerbResult, ZooKeeperArgs};
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    zookeeper: ZooKeeperArgs,
+    pub(super) zookeeper: ZooKeeperArgs,
 
     /// A file written by `backup`
     #[arg(long, value_name = "FILE")]

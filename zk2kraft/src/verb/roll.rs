@@ -13,7 +13,7 @@ use crate::roll::{Roll, RollOrder};
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    controllers: ControllersArgs,
+    pub(super) controllers: ControllersArgs,
     /// A command that prints a broker's present configuration file. {broker}, {host} and {rack} stand for the broker's
     /// id, its host and its rack
     #[arg(long, value_name = "COMMAND")]

@@ -29,7 +29,7 @@ const KAFKAS_ANEW: &str = "never start those controllers again, because they wou
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    controllers: ControllersArgs,
+    pub(super) controllers: ControllersArgs,
 
     /// Used only if no process holds the directory, because a running controller knows its ZooKeeper
     #[command(flatten)]

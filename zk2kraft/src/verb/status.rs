@@ -21,7 +21,7 @@ const NOT_RUNNING: &str = "NOT_RUNNING";
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    controllers: ControllersArgs,
+    pub(super) controllers: ControllersArgs,
 
     /// Used only for Kafka's own controllers, because zk2kraft's know their ZooKeeper
     #[command(flatten)]

@@ -23,7 +23,7 @@ const OF_KAFKAS: &str = "to make ZooKeeper equal to the log again, restart the a
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    controllers: ControllersArgs,
+    pub(super) controllers: ControllersArgs,
 
     /// Used only if no process holds the directory, because a running controller knows its ZooKeeper
     #[command(flatten)]

@@ -19,7 +19,7 @@ const PAUSE_TIMES: u32 = 10;
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    controllers: ControllersArgs,
+    pub(super) controllers: ControllersArgs,
     /// The broker that was restarted
     #[arg(long, value_name = "ID")]
     broker: i32,

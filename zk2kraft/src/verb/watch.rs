@@ -24,7 +24,7 @@ const UNKNOWN_MAX: Duration = Duration::from_secs(300);
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    controllers: ControllersArgs,
+    pub(super) controllers: ControllersArgs,
 
     /// Used only for Kafka's own controllers, because zk2kraft's know their ZooKeeper
     #[command(flatten)]

@@ -34,6 +34,7 @@ mod undone_hand_over;
 mod unseen_restart;
 mod vanishing_brokers;
 mod without_go;
+mod written_file;
 mod wrong_moment;
 
 pub(crate) use self::broker_configs::change_of_all_brokers;
@@ -101,6 +102,8 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "broker-configs", labels: &[], run: |run| Box::pin(broker_configs::run(run)) },
     Scenario { name: "refused-log", labels: &[], run: |run| Box::pin(refused_log::run(run)) },
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
+    Scenario { name: "written-file", labels: &["O1", "O2"], run: |run| Box::pin(written_file::run(run)) },
+    Scenario { name: "written-file-tls", labels: &["O1", "O2"], run: |run| Box::pin(written_file::run_with_tls(run)) },
 ];
 
 /// The sample for CI has faults that once lost messages.

@@ -111,10 +111,10 @@ async fn inject_commands(cluster: &Cluster<'_>) -> Result<(), Failure> {
         let script = format!("zk2kraft() {{ :; }}\n{script}");
         let ended = Command::new("sh").args(["-c", &script]).current_dir(&run.folder).status();
         let has_run = run.folder.join("INJECTED").exists();
-        let is_quoted = script.contains(listener) && ended.is_ok_and(|it| it.success()) && !has_run;
+        let is_harmless = plan.contains(listener) && ended.is_ok_and(|it| it.success()) && !has_run;
         let seen =
             format!("{} commands; the injected one has {}run", commands.len(), if has_run { "" } else { "not " });
-        run.check("a listener's name is one word in the commands of `plan`", is_quoted, seen);
+        run.check("a listener's name is no shell syntax in the commands of `plan`", is_harmless, seen);
 
         let forged = plan.lines().filter(|line| line.contains('\x1b') || line.trim().starts_with("$ forged")).count();
         let is_escaped = forged == 0 && plan.contains("forged");

@@ -1,0 +1,82 @@
+//! The quorum's own authority and certificates, and requests for those that the operator's authority must sign. All are PEM.
+
+pub(super) use self::with_rcgen::{certify_authority, certify_controller, generate_key, request_certificate};
+
+#[cfg(feature = "tls")]
+mod with_rcgen {
+    use chrono::{Datelike as _, Utc};
+    use rcgen::{
+        BasicConstraints, CertificateParams, DistinguishedName, DnType, Error, ExtendedKeyUsagePurpose, IsCa, Issuer,
+        KeyPair, KeyUsagePurpose, date_time_ymd,
+    };
+
+    /// No migration should end because a certificate has expired, and the keys are deleted with it.
+    const VALID_YEARS: i32 = 10;
+
+    pub(in crate::setup) fn generate_key() -> Result<String, String> {
+        explained(KeyPair::generate().map(|key| key.serialize_pem()))
+    }
+
+    fn explained(result: Result<String, Error>) -> Result<String, String> {
+        result.map_err(|error| error.to_string())
+    }
+
+    fn named(name: &str, hosts: &[&str]) -> Result<CertificateParams, Error> {
+        let mut params = CertificateParams::new(hosts.iter().map(|&host| host.to_owned()).collect::<Vec<_>>())?;
+        params.distinguished_name = DistinguishedName::new();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.not_after = date_time_ymd(Utc::now().year() + VALID_YEARS, 1, 1);
+        Ok(params)
+    }
+
+    fn of_authority() -> Result<CertificateParams, Error> {
+        let mut params = named("zk2kraft quorum", &[])?;
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        Ok(params)
+    }
+
+    /// A controller is both server and client.
+    fn of_host(host: &str) -> Result<CertificateParams, Error> {
+        let mut params = named(host, &[host])?;
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        Ok(params)
+    }
+
+    /// The certificate of the authority with this key.
+    pub(in crate::setup) fn certify_authority(key: &str) -> Result<String, String> {
+        explained((|| Ok(of_authority()?.self_signed(&KeyPair::from_pem(key)?)?.pem()))())
+    }
+
+    /// A new key for the controller on `host`, followed by its certificate.
+    pub(in crate::setup) fn certify_controller(host: &str, authority_key: &str) -> Result<String, String> {
+        explained((|| {
+            let (key, issuer) = (KeyPair::generate()?, Issuer::new(of_authority()?, KeyPair::from_pem(authority_key)?));
+            Ok(key.serialize_pem() + &of_host(host)?.signed_by(&key, &issuer)?.pem())
+        })())
+    }
+
+    /// A signing request for `host` with this key.
+    pub(in crate::setup) fn request_certificate(host: &str, key: &str) -> Result<String, String> {
+        explained((|| of_host(host)?.serialize_request(&KeyPair::from_pem(key)?)?.pem())())
+    }
+}
+
+#[cfg(not(feature = "tls"))]
+mod with_rcgen {
+    pub(in crate::setup) fn generate_key() -> Result<String, String> {
+        Err("this program was built without the feature \"tls\"".to_owned())
+    }
+
+    pub(in crate::setup) fn certify_authority(_: &str) -> Result<String, String> {
+        generate_key()
+    }
+
+    pub(in crate::setup) fn certify_controller(_: &str, _: &str) -> Result<String, String> {
+        generate_key()
+    }
+
+    pub(in crate::setup) fn request_certificate(_: &str, _: &str) -> Result<String, String> {
+        generate_key()
+    }
+}

@@ -1,0 +1,417 @@
+//! Concludes from a broker's configuration what the controllers need. Pure.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use broker_service::Secret;
+use broker_service::channel::keys::{
+    AUTHORIZER, CLIENT_AUTH, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS, PRINCIPAL_RULES, SET_ACL,
+};
+use broker_service::channel::{BrokerSettings, Followable, OAUTHBEARER, key_at};
+use broker_service::kerberos::GSSAPI;
+use checks::BrokerFacts;
+use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX};
+use kafka_config::cluster_settings::{ClusterSettings, Fix, MismatchKind, Role, compare, role_of};
+use kafka_config::controller_config::keys;
+use kafka_config::jaas::{self, LoginModule, Sections};
+use kafka_config::{BrokerConfig, Properties, SecurityProtocol, is_secret};
+use metadata_core::metadata_version::MetadataVersion;
+
+use super::controller_file::{OWN_PREFIX, SECRETS};
+
+const SUPER_USERS: &str = "super.users";
+
+/// Where a broker has certificates.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum CertificateStore {
+    /// In a setting.
+    Inline(String),
+    /// In a PEM file.
+    Pem(String),
+    /// In a JKS or PKCS12 file.
+    Java { path: String, password: Secret },
+}
+
+/// What the controllers need, as far as one broker shows it.
+#[derive(Clone)]
+pub(crate) struct Draft<'a> {
+    broker: &'a BrokerConfig,
+    jaas: &'a Sections,
+    known: BrokerSettings,
+    /// The lines for `zk2kraft.toml`.
+    pub(crate) settings: Properties,
+    /// The lines with secrets.
+    pub(crate) secrets: Properties,
+    /// Files for the folder of secrets, by name.
+    pub(crate) files: BTreeMap<String, Properties>,
+    /// Files there that get the certificates of these stores.
+    pub(crate) authorities: BTreeMap<String, Vec<CertificateStore>>,
+    /// The listeners that the controllers stand in for.
+    pub(crate) listeners: BTreeMap<String, SecurityProtocol>,
+    /// What the operator has to know or do, in sentences.
+    pub(crate) notes: Vec<String>,
+}
+
+fn secret_file(name: &str) -> String {
+    format!("{SECRETS}{name}")
+}
+
+impl<'a> Draft<'a> {
+    /// What it takes to reach ZooKeeper and the brokers, and to stand among them.
+    pub(crate) fn of(broker: &'a BrokerConfig, jaas: &'a Sections) -> Self {
+        let mut draft = Self {
+            broker,
+            jaas,
+            known: BrokerSettings::of(broker.all()),
+            settings: Properties::new(),
+            secrets: Properties::new(),
+            files: BTreeMap::new(),
+            authorities: BTreeMap::new(),
+            listeners: BTreeMap::new(),
+            notes: Vec::new(),
+        };
+        draft.add_zookeeper();
+        draft.add_listeners();
+        draft.add_certificates();
+        draft.add_keytabs();
+        draft.add_login_at_brokers();
+        draft
+    }
+
+    pub(crate) fn inter_broker_listener(&self) -> String {
+        self.known.inter_broker_listener()
+    }
+
+    fn protocol_of(&self, listener: &str) -> SecurityProtocol {
+        self.known.protocol_of(listener).unwrap_or(SecurityProtocol::PLAINTEXT)
+    }
+
+    /// The controllers' own listener is as secure as the one between brokers. It has a login if anything depends on who calls.
+    pub(crate) fn own_protocol(&self) -> SecurityProtocol {
+        let between = self.inter_broker_listener();
+        let SecurityProtocol { tls, sasl } = self.protocol_of(&between);
+        SecurityProtocol {
+            tls,
+            sasl: sasl || self.known.has_mtls_at(&between) || self.broker.get(AUTHORIZER).is_some(),
+        }
+    }
+
+    fn at(&self, listener: &str, key: &str) -> Option<&'a str> {
+        self.broker.get(&key_at(listener, key)).or_else(|| self.broker.get(key))
+    }
+
+    /// A reference that only the broker can follow is left to the operator.
+    fn set(&mut self, key: &str, value: &str) {
+        if Properties::new().with(key, value).known(key).is_err() {
+            self.notes.push(format!("the broker takes the value for {key} from a config provider: add that line to secrets/controllers.properties"));
+        } else if is_secret(key) {
+            self.secrets.set(key, value);
+        } else {
+            self.settings.set(key, value);
+        }
+    }
+
+    fn copy(&mut self, key: &str) {
+        if let Some(value) = self.broker.get(key) {
+            self.set(key, value);
+        }
+    }
+
+    fn add_zookeeper(&mut self) {
+        let is_copied = |key: &str| {
+            key.starts_with("password.encoder.")
+                || [SET_ACL, "zookeeper.session.timeout.ms", "zookeeper.ssl.client.enable"].contains(&key)
+        };
+        self.broker.all().filter(|(key, _)| is_copied(key)).for_each(|(key, _)| self.copy(key));
+        if let Some(login) = self.jaas.get("Client").and_then(|modules| modules.first()) {
+            // The operator supplies the file if the brokers have a keytab in place of a password.
+            self.settings.set("zookeeper.auth.sasl.file", secret_file("zookeeper-login"));
+            if let (Some(user), Some(password)) = (login.options.get("username"), login.options.get("password")) {
+                self.files.insert(
+                    "zookeeper-login".into(),
+                    Properties::new().with("username", user).with("password", password),
+                );
+            }
+        }
+        if self.broker.get("zookeeper.ssl.client.enable").is_some_and(|it| it.eq_ignore_ascii_case("true")) {
+            let store = find_store("truststore", |key| self.broker.get(&format!("zookeeper.{key}")));
+            self.trust("zookeeper.", "zookeeper-ca.pem", store);
+            if self.broker.get("zookeeper.ssl.keystore.location").is_some() {
+                self.set_store("zookeeper.", "keystore", "zookeeper.pem");
+            }
+        }
+    }
+
+    fn set_store(&mut self, prefix: &str, store: &str, name: &str) {
+        self.settings.set(&format!("{prefix}ssl.{store}.type"), "PEM");
+        self.settings.set(&format!("{prefix}ssl.{store}.location"), secret_file(name));
+    }
+
+    fn trust(&mut self, prefix: &str, name: &str, stores: impl IntoIterator<Item = CertificateStore>) {
+        self.set_store(prefix, "truststore", name);
+        let known = self.authorities.entry(name.to_owned()).or_default();
+        for store in stores {
+            if !known.contains(&store) {
+                known.push(store);
+            }
+        }
+    }
+
+    fn add_listeners(&mut self) {
+        let (between, for_controller) =
+            (self.inter_broker_listener(), self.broker.get("control.plane.listener.name").map(str::to_uppercase));
+        let names: Vec<_> =
+            self.broker.listeners().iter().filter_map(|it| Some(it.split_once("://")?.0.to_uppercase())).collect();
+        for name in names.into_iter().chain([between.clone()]).filter(|name| Some(name) != for_controller.as_ref()) {
+            if name != between && self.known.has_mtls_at(&name) {
+                self.notes.push(format!(
+                    "clients at {name} authenticate with certificates, which a controller can't pass on: they can't create or delete topics \
+                     from the takeover until the first broker is restarted"
+                ));
+            } else {
+                self.listeners.insert(name.clone(), self.protocol_of(&name));
+            }
+        }
+    }
+
+    fn add_certificates(&mut self) {
+        let with_tls: Vec<_> =
+            self.listeners.iter().filter(|(_, it)| it.tls).map(|(name, it)| (name.clone(), it.sasl)).collect();
+        for (number, (name, has_sasl)) in (1..).zip(with_tls) {
+            let truststore = find_store("truststore", |key| self.at(&name, key));
+            // Whom the brokers trust has usually signed their own certificates. Otherwise their chain shows who has.
+            let signers = truststore.clone().or_else(|| find_store("keystore", |key| self.at(&name, key)));
+            self.set_store("", "keystore", "{host}.pem");
+            self.trust(keys::CLIENT_PREFIX, "brokers-ca.pem", signers);
+            let auth = match has_sasl {
+                true => self.known.certificates_beside_sasl(&name),
+                false => self.known.certificates(&name).map_or_else(|| "none".to_owned(), |(auth, _)| auth),
+            };
+            if auth != "none" {
+                // No more authorities than the broker has here may vouch for a client.
+                self.trust(&key_at(&name, ""), &format!("clients-ca-{number}.pem"), truststore);
+                self.settings.set(&key_at(&name, CLIENT_AUTH), auth);
+                self.at(&name, PRINCIPAL_RULES)
+                    .into_iter()
+                    .for_each(|rules| self.set(&key_at(&name, PRINCIPAL_RULES), rules));
+                self.set_store(keys::CLIENT_PREFIX, "keystore", "{host}.pem");
+            }
+        }
+        let between = self.inter_broker_listener();
+        if self.protocol_of(&between).tls {
+            // Kafka's controllers will connect to each other with it.
+            self.set_store(OWN_PREFIX, "truststore", "brokers-ca.pem");
+        }
+        // Unlike for other keys, an empty value differs from a missing one.
+        const VERIFY_HOST: &str = "ssl.endpoint.identification.algorithm";
+        if let Some(value) = self
+            .broker
+            .written()
+            .at_listener(&between, VERIFY_HOST)
+            .filter(|_| self.authorities.contains_key("brokers-ca.pem"))
+        {
+            self.settings.set(&format!("{}{VERIFY_HOST}", keys::CLIENT_PREFIX), value.trim());
+        }
+    }
+
+    /// The broker's login module for a mechanism at a listener, from the places in which Kafka looks (`JaasContext.loadServerContext`).
+    fn login_module(&self, listener: &str, mechanism: &str) -> Option<LoginModule> {
+        if let Some(text) = self.at(listener, &format!("{}.sasl.jaas.config", mechanism.to_lowercase())) {
+            return jaas::parse(text).ok();
+        }
+        let class = match mechanism {
+            GSSAPI => jaas::KERBEROS_MODULE,
+            OAUTHBEARER => jaas::OAUTH_MODULE,
+            "PLAIN" => jaas::PLAIN_MODULE,
+            _ => jaas::SCRAM_MODULE,
+        };
+        let section =
+            self.jaas.get(&format!("{}.KafkaServer", listener.to_lowercase())).or_else(|| self.jaas.get("KafkaServer"));
+        section?
+            .iter()
+            .find(|module| module.class == class)
+            .map(|it| LoginModule { class: it.class.clone(), options: it.options.clone() })
+    }
+
+    /// The first part of the brokers' principals, and a login module with which a controller is one more of them.
+    fn keytab_login(&self, listener: &str) -> (String, String) {
+        let options = self.login_module(listener, GSSAPI).map(|module| module.options).unwrap_or_default();
+        let principal = options.get("principal").map_or("", String::as_str);
+        let service = self.at(listener, KERBEROS_SERVICE).or(options.get("serviceName").map(String::as_str));
+        let service = service.or(principal.split_once('/').map(|(service, _)| service)).unwrap_or("kafka");
+        let realm = principal.rsplit_once('@').map(|(_, realm)| format!("@{realm}")).unwrap_or_default();
+        let (keytab, principal) = (secret_file("{host}.keytab"), format!("{service}/{{host}}{realm}"));
+        let options = [("useKeyTab", "true"), ("storeKey", "true"), ("keyTab", &keytab), ("principal", &principal)];
+        (service.to_owned(), LoginModule::new(jaas::KERBEROS_MODULE, options).text())
+    }
+
+    fn add_keytabs(&mut self) {
+        let has_kerberos =
+            |name: &String| self.at(name, MECHANISMS).unwrap_or(GSSAPI).split(',').any(|it| it.trim() == GSSAPI);
+        let names: Vec<_> = self
+            .listeners
+            .iter()
+            .filter(|(name, it)| it.sasl && has_kerberos(name))
+            .map(|(name, _)| name.clone())
+            .collect();
+        for name in names {
+            self.settings.set(&key_at(&name, "gssapi.sasl.jaas.config"), self.keytab_login(&name).1);
+            self.at(&name, KERBEROS_RULES)
+                .into_iter()
+                .for_each(|rules| self.set(&key_at(&name, KERBEROS_RULES), rules));
+        }
+    }
+
+    /// The controllers log in as the brokers do, because that user has the rights of a controller already.
+    fn add_login_at_brokers(&mut self) {
+        let between = self.inter_broker_listener();
+        let (protocol, key) = (self.protocol_of(&between), |key: &str| format!("{}{key}", keys::CLIENT_PREFIX));
+        if !protocol.sasl {
+            return;
+        }
+        let mechanism = self.broker.get(MECHANISM).unwrap_or(GSSAPI);
+        self.settings.set(&key("security.protocol"), protocol);
+        self.settings.set(&key("sasl.mechanism"), mechanism);
+        if mechanism == GSSAPI {
+            let (service, login) = self.keytab_login(&between);
+            self.settings.set(&key(KERBEROS_SERVICE), service);
+            return self.settings.set(&key("sasl.jaas.config"), login);
+        }
+        const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
+        if let Some(url) = self
+            .at(&between, &format!("oauthbearer.{TOKEN_URL}"))
+            .or(self.at(&between, TOKEN_URL))
+            .filter(|_| mechanism == OAUTHBEARER)
+        {
+            self.set(&key(TOKEN_URL), url);
+        }
+        match self.login_module(&between, mechanism) {
+            Some(mut module) => {
+                // The passwords of all other users stay with the brokers.
+                module.options.retain(|name, _| !name.starts_with(jaas::USER));
+                self.set(&key("sasl.jaas.config"), &module.text());
+            }
+            None => self.notes.push(format!(
+                "the broker's login with {mechanism} is in neither its file nor its JAAS file: add {} to secrets/controllers.properties",
+                key("sasl.jaas.config")
+            )),
+        }
+    }
+
+    /// Adds the settings that the controllers must share with these brokers. Where they disagree, `preflight` has the operator choose.
+    pub(crate) fn add_shared_settings(&mut self, brokers: &BrokerFacts, migration_mode: bool) {
+        let in_file = ClusterSettings::of_file(self.broker.all());
+        let mut all: Vec<_> = brokers.settings.values().cloned().collect();
+        if all.is_empty() {
+            all.push(self.known.clone());
+        }
+        let revealed: Vec<_> = all.iter().map(|it| it.cluster.clone().revealed_by(&in_file)).collect();
+        let revealed: Vec<_> = revealed.iter().map(|settings| ((), settings)).collect();
+        // A fix may bring up further settings, as the authorizer does its super users.
+        for _ in 0..2 {
+            let ours = ClusterSettings::of_file(self.settings.iter().chain(self.secrets.iter()));
+            for fix in compare(&revealed, &ours)
+                .into_iter()
+                .filter(|it| it.kind == MismatchKind::Differs)
+                .flat_map(|it| it.fixes)
+            {
+                match fix {
+                    Fix::Add(line) => Properties::parse(&line)
+                        .unwrap_or_default()
+                        .iter()
+                        .for_each(|(key, value)| self.set(key, value)),
+                    Fix::Copy(key) => self.copy(key),
+                    Fix::Remove(key) => self.settings.remove(key),
+                }
+            }
+        }
+        self.notes.dedup();
+        if in_file.has_hidden() {
+            let is_needed = |key: &str| key == AUTHORIZER || role_of(key) == Some(Role::Hidden);
+            let hidden = self.broker.all().filter(|(key, _)| is_needed(key));
+            let copy = hidden.fold(
+                Properties::new().with("broker.id", self.broker.get("broker.id").unwrap_or("0")),
+                |all, (key, value)| all.with(key, value),
+            );
+            self.files.insert("broker.properties".into(), copy);
+            self.settings.set(keys::BROKER_FILE, secret_file("broker.properties"));
+        }
+        for broker in all.iter().filter(|_| !migration_mode) {
+            let in_effect = (!broker.protects_requests_of_brokers()).then(|| broker.address_limits());
+            for theirs in [&broker.static_address_limits].into_iter().chain(&in_effect) {
+                let lines = AddressLimits::read(BROKERS_PREFIX, |key| self.settings.get(key)).lines_to_follow(theirs);
+                Properties::parse(&lines.join("\n"))
+                    .unwrap_or_default()
+                    .iter()
+                    .for_each(|(key, value)| self.settings.set(key, value));
+            }
+        }
+        let limits = brokers
+            .followable
+            .values()
+            .filter_map(|it| if let Followable::UpTo(version) = it { Some(*version) } else { None });
+        limits.min().into_iter().for_each(|version| self.settings.set(keys::METADATA_VERSION, version));
+        if migration_mode {
+            self.settings.set(keys::BROKER_PROTOCOL_VERSION, MetadataVersion::LATEST_PRODUCTION);
+        }
+    }
+
+    /// Adds the users at the controllers' own listener, one for controllers and one for brokers, and makes them super users. Those in
+    /// `earlier` secrets are kept, because controllers may run with them. `fresh` returns random hexadecimal digits.
+    ///
+    /// # Errors
+    /// Those of `fresh`.
+    pub(crate) fn add_own_users<E>(
+        &mut self,
+        earlier: &Properties,
+        mut fresh: impl FnMut(usize) -> Result<String, E>,
+    ) -> Result<(), E> {
+        if !self.own_protocol().sasl {
+            return Ok(());
+        }
+        let key = format!("{OWN_PREFIX}plain.sasl.jaas.config");
+        let module = match earlier.get(&key).and_then(|text| jaas::parse(text).ok()) {
+            Some(module) => module,
+            None => {
+                // A client of the brokers with the same name would be a super user at the controllers.
+                let (suffix, passwords) = (fresh(8)?, [fresh(48)?, fresh(48)?]);
+                let [controller, broker] = ["controller", "broker"].map(|role| format!("{role}-{suffix}"));
+                let [as_controller, as_broker] = [&controller, &broker].map(|name| format!("{}{name}", jaas::USER));
+                let options = [
+                    ("username", &controller),
+                    ("password", &passwords[0]),
+                    (&as_controller, &passwords[0]),
+                    (&as_broker, &passwords[1]),
+                ];
+                LoginModule::new(jaas::PLAIN_MODULE, options.map(|(name, value)| (name, value.as_str())))
+            }
+        };
+        self.settings.set(&format!("{OWN_PREFIX}{MECHANISMS}"), "PLAIN");
+        self.secrets.set(&key, module.text());
+        if self.settings.get(AUTHORIZER).is_some() {
+            let own = module
+                .options
+                .keys()
+                .filter_map(|option| option.strip_prefix(jaas::USER))
+                .map(|name| format!("User:{name}"));
+            let users: Vec<_> = self.settings.get(SUPER_USERS).map(str::to_owned).into_iter().chain(own).collect();
+            self.settings.set(SUPER_USERS, users.join(";"));
+        }
+        Ok(())
+    }
+}
+
+/// The `keystore` or `truststore` among settings that `get` looks up. Kafka's default type is JKS.
+fn find_store<'a>(store: &str, get: impl Fn(&str) -> Option<&'a str>) -> Option<CertificateStore> {
+    let get = |key: &str| get(&format!("ssl.{store}.{key}"));
+    if let Some(text) = get("certificates").or_else(|| get("certificate.chain")) {
+        return Some(CertificateStore::Inline(text.to_owned()));
+    }
+    let path = get("location")?.to_owned();
+    Some(match get("type").map_or(path.ends_with(".pem"), |it| it.eq_ignore_ascii_case("PEM")) {
+        true => CertificateStore::Pem(path),
+        false => CertificateStore::Java { path, password: Secret::new(get("password").unwrap_or_default()) },
+    })
+}

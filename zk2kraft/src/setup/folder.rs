@@ -1,0 +1,273 @@
+//! The folder with `zk2kraft.toml` and `secrets`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use controller::create_private_dir;
+use controller::failure::Failure;
+use kafka_config::Properties;
+use kafka_config::controller_config::keys::CLIENT_PREFIX;
+use kafka_config::private_file::{PrivateFile, write_private};
+
+use super::certificates::{certify_authority, certify_controller, generate_key, request_certificate};
+use super::controller_file::{QUORUM_AUTHORITY, quorum_keystore};
+use super::migration_file::MigrationFile;
+
+pub(crate) const FILE_NAME: &str = "zk2kraft.toml";
+
+/// The lines with secrets that every controller gets.
+const SECRET_LINES: &str = "controllers.properties";
+
+/// No controller gets it, so that none can certify another.
+const QUORUM_AUTHORITY_KEY: &str = "quorum-ca.key";
+
+/// The first controller's file with the paths of this machine, for verbs that check the cluster in its place.
+const LOCAL_FILE: &str = "this-machine.properties";
+
+/// The folder of one migration.
+pub(crate) struct MigrationFolder {
+    path: PathBuf,
+}
+
+impl MigrationFolder {
+    /// The working directory.
+    pub(crate) fn here() -> Result<Self, Failure> {
+        let path = std::env::current_dir()
+            .map_err(|error| Failure::failed("the working directory can't be used").because(&error))?;
+        Ok(Self { path })
+    }
+
+    fn secret(&self, name: &str) -> PathBuf {
+        self.path.join("secrets").join(name)
+    }
+
+    /// Reads `zk2kraft.toml`; `None` if there is none.
+    ///
+    /// # Errors
+    /// It can't be read or used.
+    pub(crate) fn read(&self) -> Result<Option<MigrationFile>, Failure> {
+        let unusable = |why: String| {
+            Failure::usage(format!("{FILE_NAME} can't be used"))
+                .why(why)
+                .next("correct it; docs/cli/init.md describes it")
+        };
+        read_if_present(&self.path.join(FILE_NAME))?
+            .map(|text| MigrationFile::parse(&text).map_err(unusable))
+            .transpose()
+    }
+
+    /// Writes `zk2kraft.toml`, which must not exist.
+    pub(crate) fn create(&self, file: &MigrationFile) -> Result<(), Failure> {
+        let path = self.path.join(FILE_NAME);
+        PrivateFile::begin_new(&path)
+            .and_then(|it| it.finish(file.text().as_bytes()))
+            .map_err(Failure::unwritten(&path))
+    }
+
+    pub(crate) fn has_secret(&self, name: &str) -> bool {
+        self.secret(name).exists()
+    }
+
+    pub(crate) fn write_secret(&self, name: &str, text: &str) -> Result<(), Failure> {
+        create_private_dir(&self.secret(""))?;
+        write_private(&self.secret(name), text).map_err(Failure::unwritten(&self.secret(name)))
+    }
+
+    /// The lines with secrets; none if there is no such file yet.
+    pub(crate) fn secret_lines(&self) -> Result<Properties, Failure> {
+        Ok(if self.has_secret(SECRET_LINES) {
+            Properties::read(&self.secret(SECRET_LINES))?
+        } else {
+            Properties::new()
+        })
+    }
+
+    /// Adds lines with secrets. Those with other keys stay, because the operator may have written them.
+    pub(crate) fn add_secret_lines(&self, more: &Properties) -> Result<(), Failure> {
+        let all = more.iter().fold(self.secret_lines()?, |all, (key, value)| all.with(key, value));
+        self.write_secret(SECRET_LINES, &all.text())
+    }
+
+    /// The text of a secret, which is made if it does not exist. One that exists is never replaced, because it may be in use.
+    fn read_or_make(&self, name: &str, make: impl FnOnce() -> Result<String, String>) -> Result<String, Failure> {
+        if let Some(text) = read_if_present(&self.secret(name))? {
+            return Ok(text);
+        }
+        let text = make().map_err(|why| Failure::failed(format!("secrets/{name} can't be made")).why(why))?;
+        self.write_secret(name, &text).map(|()| text)
+    }
+
+    /// Makes the keys, certificates and signing requests that the controllers lack. Returns the files that only the operator can
+    /// supply, each with what to do.
+    ///
+    /// # Errors
+    /// A secret can't be read or made.
+    pub(crate) fn complete_secrets(&self, file: &MigrationFile) -> Result<BTreeMap<String, String>, Failure> {
+        let authority_key = || match self.has_secret(QUORUM_AUTHORITY) && !self.has_secret(QUORUM_AUTHORITY_KEY) {
+            true => Err(Failure::failed(format!("secrets/{QUORUM_AUTHORITY_KEY} is missing"))
+                .next("put it back from a copy of this folder")),
+            false => self.read_or_make(QUORUM_AUTHORITY_KEY, generate_key),
+        };
+        let mut missing = BTreeMap::new();
+        for member @ (_, host) in file.controllers.members() {
+            if !self.has_secret(&quorum_keystore(host)) {
+                let key = authority_key()?;
+                self.read_or_make(QUORUM_AUTHORITY, || certify_authority(&key))?;
+                self.read_or_make(&quorum_keystore(host), || certify_controller(host, &key))?;
+            }
+            for name in file.controller_file(member, &Properties::new(), "").needs {
+                if name == format!("{host}.pem") {
+                    self.assemble_keystore(host)?;
+                }
+                if !self.has_secret(&name) {
+                    missing.extend([explain_missing(&name, host)]);
+                }
+            }
+        }
+        Ok(missing)
+    }
+
+    /// Joins a controller's key with the certificate that the operator's authority has issued, or else writes the request for that.
+    /// An operator who has both already may supply the joined file.
+    fn assemble_keystore(&self, host: &str) -> Result<(), Failure> {
+        let (keystore, certificate) = (format!("{host}.pem"), read_if_present(&self.secret(&format!("{host}.crt")))?);
+        if certificate.is_none() && self.has_secret(&keystore) {
+            return Ok(());
+        }
+        let key = self.read_or_make(&format!("{host}.key"), generate_key)?;
+        match certificate {
+            Some(certificate) => self.write_secret(&keystore, &format!("{key}\n{certificate}")),
+            None => self.read_or_make(&format!("{host}.csr"), || request_certificate(host, &key)).map(drop),
+        }
+    }
+
+    /// Writes the file with which verbs on this machine act as the first controller would, and returns its path. It has no login at the
+    /// brokers while a file for that is `missing`.
+    pub(crate) fn write_local_file(
+        &self,
+        file: &MigrationFile,
+        missing: &BTreeMap<String, String>,
+    ) -> Result<PathBuf, Failure> {
+        let directory = self.path.join("secrets").display().to_string();
+        let Some(first) = file.controllers.members().next() else {
+            return Err(Failure::usage("no controller is named"));
+        };
+        let mut properties = file.controller_file(first, &self.secret_lines()?, &directory).properties;
+        let lacks_file = |value: &str| {
+            missing.keys().any(|name| value.contains(&format!("{directory}/{}", name.replace(".crt", ".pem"))))
+        };
+        let client: Vec<_> = properties
+            .iter()
+            .filter(|(key, _)| key.starts_with(CLIENT_PREFIX))
+            .map(|(key, value)| (key.to_owned(), lacks_file(value)))
+            .collect();
+        let has_login = properties.get(&format!("{CLIENT_PREFIX}sasl.mechanism")).is_none()
+            || properties.get(&format!("{CLIENT_PREFIX}sasl.jaas.config")).is_some();
+        if !has_login || client.iter().any(|(_, lacks_file)| *lacks_file) {
+            client.iter().for_each(|(key, _)| properties.remove(key));
+        }
+        self.write_secret(LOCAL_FILE, &properties.text()).map(|()| self.secret(LOCAL_FILE))
+    }
+
+    /// Writes a folder for each controller's machine into `target`, with what belongs into its `directory` there.
+    ///
+    /// # Errors
+    /// A file can't be read or written.
+    pub(crate) fn render(&self, file: &MigrationFile, target: &Path) -> Result<(), Failure> {
+        let secrets = self.secret_lines()?;
+        for member @ (id, host) in file.controllers.members() {
+            let (own, folder) =
+                (file.controller_file(member, &secrets, &file.controllers.directory), target.join(host));
+            create_private_dir(&folder)?;
+            for name in &own.needs {
+                let (from, to) = (self.secret(name), folder.join(name));
+                let bytes = fs::read(&from).map_err(|error| unreadable(&from, &error))?;
+                write_private(&to, bytes).map_err(Failure::unwritten(&to))?;
+            }
+            let path = folder.join(format!("{id}.properties"));
+            own.properties.write(&path).map_err(Failure::unwritten(&path))?;
+        }
+        Ok(())
+    }
+}
+
+fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
+    Failure::failed(format!("{} can't be read", path.display())).because(error)
+}
+
+fn read_if_present(path: &Path) -> Result<Option<String>, Failure> {
+    match fs::read_to_string(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(|error| unreadable(path, &error)),
+    }
+}
+
+/// The file that the operator has to supply so that `name` exists, and how.
+fn explain_missing(name: &str, host: &str) -> (String, String) {
+    if name == format!("{host}.pem") {
+        let how = format!(
+            "have the authority of the brokers' certificates sign secrets/{host}.csr, for servers and clients; add its chain"
+        );
+        return (format!("{host}.crt"), how);
+    }
+    let how = match name {
+        "zookeeper-login" => {
+            "the lines username= and password= of a user of ZooKeeper: see docs/kerberos.md".to_owned()
+        }
+        "zookeeper.pem" => "the key and the certificate with which the brokers log in at ZooKeeper, as PEM".to_owned(),
+        _ if name.ends_with(".keytab") => {
+            format!("a keytab for the principal that {FILE_NAME} names, with {host} as its host")
+        }
+        _ if name.contains("-ca") => {
+            format!("the authorities' certificates, as PEM; the key in {FILE_NAME} shows for which listener")
+        }
+        _ => format!("{FILE_NAME} names it"),
+    };
+    (name.to_owned(), how)
+}
+
+#[cfg(all(test, feature = "tls"))]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::super::migration_file::tests::example;
+    use super::*;
+
+    #[test]
+    fn keys_are_made_once_and_each_machine_gets_only_its_own() {
+        let temporary = tempfile::tempdir().unwrap();
+        let (folder, mut file) = (MigrationFolder { path: temporary.path().to_owned() }, example());
+        file.settings.insert("zk2kraft.client.ssl.keystore.location".into(), "{secrets}/{host}.pem".into());
+        let missing = folder.complete_secrets(&file).unwrap();
+        assert_eq!(missing.keys().collect::<Vec<_>>(), ["a.crt", "b.crt", "c.crt"]);
+        let local = || {
+            Properties::read(&folder.write_local_file(&file, &folder.complete_secrets(&file).unwrap()).unwrap())
+                .unwrap()
+        };
+        assert_eq!(local().get("zk2kraft.client.ssl.keystore.location"), None);
+        let kept =
+            || ["quorum-ca.pem", "a-quorum.pem", "a.key", "a.csr"].map(|name| fs::read(folder.secret(name)).unwrap());
+        let before = kept();
+
+        missing.keys().for_each(|name| fs::write(folder.secret(name), "certificate").unwrap());
+        assert!(local().get("zk2kraft.client.ssl.keystore.location").is_some());
+        assert_eq!(kept(), before);
+        let target = temporary.path().join("out");
+        folder.render(&file, &target).unwrap();
+        let entries = fs::read_dir(target.join("b")).unwrap().map(Result::unwrap);
+        let modes: BTreeMap<_, _> = entries
+            .map(|it| (it.file_name().into_string().unwrap(), it.metadata().unwrap().permissions().mode() & 0o777))
+            .collect();
+        assert_eq!(
+            modes,
+            ["3001.properties", "b-quorum.pem", "b.pem", "quorum-ca.pem"].map(|name| (name.to_owned(), 0o600)).into()
+        );
+
+        // A certificate from a new authority would be refused by the controllers that run.
+        fs::remove_file(folder.secret(QUORUM_AUTHORITY_KEY)).unwrap();
+        file.controllers.hosts[2] = "d".into();
+        assert!(folder.complete_secrets(&file).unwrap_err().what().contains(QUORUM_AUTHORITY_KEY));
+    }
+}

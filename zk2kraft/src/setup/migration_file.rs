@@ -1,0 +1,296 @@
+//! The format of `zk2kraft.toml`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use controller::failure::Failure;
+use kafka_config::{Properties, SecurityProtocol};
+use metadata_core::id::NodeId;
+use serde::Deserialize;
+use toml::Value;
+
+/// The usual first of a controller's ports.
+pub(crate) const FIRST_PORT: u16 = 9090;
+
+/// The content of `zk2kraft.toml`.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct MigrationFile {
+    /// The cluster's id.
+    pub(crate) cluster: String,
+    /// The brokers' `zookeeper.connect`.
+    pub(crate) zookeeper: String,
+    /// What runs a command as root on the machine `{host}`.
+    pub(crate) reach: String,
+    pub(crate) controllers: Controllers,
+    pub(crate) brokers: Brokers,
+    /// More lines for each controller's file.
+    #[serde(default)]
+    pub(crate) settings: BTreeMap<String, Value>,
+}
+
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Controllers {
+    pub(crate) hosts: Vec<String>,
+    pub(crate) first_id: u16,
+    pub(crate) first_port: u16,
+    /// The protocol of their own listener.
+    pub(crate) protocol: String,
+    /// Where their files are.
+    pub(crate) directory: String,
+    /// The parent of their data directories.
+    pub(crate) data_directory: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Brokers {
+    /// The path of each broker's file.
+    pub(crate) config: String,
+    /// The folder of the release that they will run.
+    pub(crate) release: String,
+    /// Whether they get migration settings first. Then the controllers have no relays.
+    #[serde(default)]
+    pub(crate) migration_mode: bool,
+    pub(crate) inter_broker_listener: String,
+    /// The listeners that the controllers stand in for, with their protocols.
+    pub(crate) listeners: BTreeMap<String, String>,
+}
+
+/// What a controller listens for. The order is that of its ports.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Port {
+    Peers,
+    Metrics,
+    InterBroker,
+    Own,
+    /// The first of those for clients.
+    Clients,
+}
+
+impl Controllers {
+    /// The usual places, and ids from `first_id` on.
+    pub(crate) fn on(hosts: Vec<String>, first_id: u16, first_port: u16, protocol: SecurityProtocol) -> Self {
+        let (directory, data_directory) = ("/etc/zk2kraft".to_owned(), "/var/lib/zk2kraft".to_owned());
+        Self { hosts, first_id, first_port, protocol: protocol.to_string(), directory, data_directory }
+    }
+
+    /// Each controller's id and host.
+    pub(crate) fn members(&self) -> impl Iterator<Item = (NodeId, &str)> {
+        (i32::from(self.first_id)..).map(NodeId).zip(self.hosts.iter().map(String::as_str))
+    }
+
+    pub(crate) fn data_dir(&self, id: NodeId) -> String {
+        format!("{}/{id}", self.data_directory)
+    }
+
+    pub(crate) fn port(&self, port: Port) -> u16 {
+        self.first_port.saturating_add(port as u16)
+    }
+}
+
+/// Whether a name arrives as it is behind `ssh`, which has a second shell split the command, and can't be taken for an option.
+pub(super) fn is_plain(text: &str, allowed: &str) -> bool {
+    !text.is_empty()
+        && !text.starts_with('-')
+        && text.chars().all(|it| it.is_ascii_alphanumeric() || allowed.contains(it))
+}
+
+impl MigrationFile {
+    /// Reads the text of a file.
+    ///
+    /// # Errors
+    /// The line or the key, and what is wrong there.
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let file: Self = toml::from_str(text).map_err(|error| {
+            let line = error.span().map_or(0, |span| text[..span.start].matches('\n').count() + 1);
+            format!("line {line}: {}", error.message())
+        })?;
+        file.validate().map(|()| file)
+    }
+
+    /// Refuses values that can't work, by their key.
+    pub(crate) fn validate(&self) -> Result<(), String> {
+        let (Self { controllers, brokers, .. }, hosts) = (self, &self.controllers.hosts);
+        if let Some(odd) = hosts.iter().find(|host| !is_plain(host, "._-")) {
+            return Err(format!("controllers.hosts: {odd:?} is not a host name or an IPv4 address"));
+        }
+        if hosts.len() % 2 == 0 || hosts.iter().collect::<BTreeSet<_>>().len() < hosts.len() {
+            return Err("controllers.hosts: name an odd number of different machines, usually three".to_owned());
+        }
+        let paths = [
+            ("controllers.directory", &controllers.directory),
+            ("controllers.data_directory", &controllers.data_directory),
+            ("brokers.config", &brokers.config),
+            ("brokers.release", &brokers.release),
+        ];
+        if let Some((key, _)) = paths.iter().find(|(_, path)| !path.starts_with('/') || !is_plain(path, "/._-+@")) {
+            return Err(format!("{key}: write an absolute path of letters, digits and /._-+@"));
+        }
+        if !self.reach.contains("{host}") {
+            return Err("reach: it must contain {host}, as in \"ssh {host} sudo\"".to_owned());
+        }
+        if usize::from(controllers.port(Port::Clients)) + brokers.listeners.len() > usize::from(u16::MAX) {
+            return Err("controllers.first_port: there are not enough ports after it".to_owned());
+        }
+        if !brokers.listeners.contains_key(&brokers.inter_broker_listener) {
+            return Err(format!(
+                "brokers.listeners: it lacks {}, the listener between brokers",
+                brokers.inter_broker_listener
+            ));
+        }
+        for (key, protocol) in brokers
+            .listeners
+            .values()
+            .map(|it| ("brokers.listeners", it))
+            .chain([("controllers.protocol", &controllers.protocol)])
+        {
+            protocol.parse::<SecurityProtocol>().map_err(|why| format!("{key}: {why}"))?;
+        }
+        match self.settings.iter().find(|(_, value)| value.is_table() || value.is_array()) {
+            Some((key, _)) => Err(format!(
+                "settings: put the whole key in quotation marks, and give it one value: \"{key}...\" = \"VALUE\""
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// The failure if `who` belongs to the cluster `other`.
+    pub(crate) fn refuse_cluster(&self, other: &str, who: &str) -> Failure {
+        Failure::failed(format!("zk2kraft.toml is for cluster {}, but {who} belongs to cluster {other}", self.cluster))
+            .next("check the addresses in it, or change into the folder of that cluster")
+    }
+
+    /// Replaces the settings.
+    pub(crate) fn set_settings(&mut self, settings: &Properties) {
+        self.settings = settings.iter().map(|(key, value)| (key.to_owned(), value.into())).collect();
+    }
+
+    /// The settings, each value as a text.
+    pub(super) fn settings(&self) -> impl Iterator<Item = (&str, String)> {
+        self.settings
+            .iter()
+            .map(|(key, value)| (key.as_str(), value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
+    }
+
+    /// The file, with comments.
+    pub(crate) fn text(&self) -> String {
+        let Self { controllers, brokers, .. } = self;
+        // Unlike `Value`, JSON keeps every text on one line, and TOML reads it alike.
+        let quoted = |text: &str| serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f");
+        let hosts: Vec<_> = controllers.hosts.iter().map(|host| quoted(host)).collect();
+        let listeners: Vec<_> = brokers
+            .listeners
+            .iter()
+            .map(|(name, protocol)| format!("{} = {}", quoted(name), quoted(protocol)))
+            .collect();
+        let settings: String =
+            self.settings().map(|(key, value)| format!("{} = {}\n", quoted(key), quoted(&value))).collect();
+        format!(
+            "# The migration of one Kafka cluster from ZooKeeper to KRaft. docs/cli/init.md describes this file.
+# It has no secrets: those are in the folder beside it.
+
+# Any other cluster is refused.
+cluster = {}
+zookeeper = {}
+# Runs a command as root on the machine {{host}}.
+reach = {}
+
+[controllers]
+# Brokers and clients must reach them by these names.
+hosts = [{}]
+first_id = {}
+# This port is for each other. The next are for metrics, for brokers on ZooKeeper, for brokers in KRaft mode, and for each listener of clients.
+first_port = {}
+protocol = {}
+directory = {}
+data_directory = {}
+
+[brokers]
+config = {}
+release = {}
+{}inter_broker_listener = {}
+# The controllers stand in for these.
+listeners = {{ {} }}
+
+# Each controller gets these too. {{host}} stands for its machine, and {{secrets}}/NAME for its copy of that file.
+[settings]
+{settings}",
+            quoted(&self.cluster),
+            quoted(&self.zookeeper),
+            quoted(&self.reach),
+            hosts.join(", "),
+            controllers.first_id,
+            controllers.first_port,
+            quoted(&controllers.protocol),
+            quoted(&controllers.directory),
+            quoted(&controllers.data_directory),
+            quoted(&brokers.config),
+            quoted(&brokers.release),
+            if brokers.migration_mode { "migration_mode = true\n" } else { "" },
+            quoted(&brokers.inter_broker_listener),
+            listeners.join(", "),
+        )
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub(in crate::setup) fn example() -> MigrationFile {
+        let listeners =
+            [("CLIENTS", "SASL_SSL"), ("INTERNAL", "PLAINTEXT")].map(|(name, it)| (name.to_owned(), it.to_owned()));
+        MigrationFile {
+            cluster: "id".into(),
+            zookeeper: "zk:2181/kafka".into(),
+            reach: "ssh {host} sudo".into(),
+            controllers: Controllers::on(
+                ["a", "b", "c"].map(str::to_owned).into(),
+                3000,
+                9090,
+                SecurityProtocol::PLAINTEXT,
+            ),
+            brokers: Brokers {
+                config: "/etc/kafka/server.properties".into(),
+                release: "/opt/kafka_2.13-4.4.0".into(),
+                migration_mode: false,
+                inter_broker_listener: "INTERNAL".into(),
+                listeners: listeners.into(),
+            },
+            settings: [("num.partitions".to_owned(), "4".into())].into(),
+        }
+    }
+
+    #[test]
+    fn what_is_written_is_read_back_whatever_the_brokers_names_contain() {
+        let (mut file, odd) = (example(), "a\"\n[controllers]\\\u{1b}\u{7f}é");
+        file.brokers.migration_mode = true;
+        file.brokers.listeners.insert(odd.into(), "SSL".into());
+        file.settings.insert(odd.into(), odd.into());
+        file.cluster = odd.into();
+        assert_eq!(MigrationFile::parse(&file.text()), Ok(file));
+    }
+
+    #[test]
+    fn a_mistake_is_named_by_its_key_or_line() {
+        for (right, wrong, expected) in [
+            ("\"a\", \"b\", \"c\"", "\"a\", \"b\"", "controllers.hosts: name an odd number"),
+            ("\"a\", \"b\", \"c\"", "\"a\", \"b\", \"a\"", "controllers.hosts: name an odd number"),
+            ("\"a\", ", "\"-oProxyCommand\", ", "is not a host name"),
+            ("\"a\", ", "\"../a\", ", "is not a host name"),
+            ("/var/lib/zk2kraft", "/var/lib/my log", "controllers.data_directory"),
+            ("\"ssh {host} sudo", "\"ssh sudo", "reach"),
+            ("9090", "65533", "controllers.first_port"),
+            ("first_id", "frist_id", "line 13: unknown field `frist_id`"),
+            ("\"INTERNAL\" = ", "\"OTHER\" = ", "it lacks INTERNAL"),
+            ("SASL_SSL", "SASL", "brokers.listeners"),
+            ("\"num.partitions\"", "num.partitions", "quotation marks"),
+        ] {
+            let error = MigrationFile::parse(&example().text().replace(right, wrong)).unwrap_err();
+            assert!(error.contains(expected), "{wrong}: {error}");
+        }
+        let number = MigrationFile::parse(&example().text().replace("\"4\"", "4")).unwrap();
+        assert!(number.settings().eq(example().settings()));
+    }
+}

@@ -1,0 +1,17 @@
+//! `zk2kraft.toml` and the folder of secrets beside it: all that the operator has to know of a migration (`docs/cli/init.md`).
+//!
+//! - `migration_file` is that file, and `controller_file` derives each controller's own from it;
+//! - `broker_machine` reads how a broker is configured, and `draft` concludes what the controllers need. `certificates` makes theirs;
+//! - `folder` keeps all this on disk, and finds it for the other verbs.
+
+mod broker_machine;
+mod certificates;
+mod controller_file;
+mod draft;
+mod folder;
+mod migration_file;
+
+pub(crate) use self::broker_machine::BrokerMachine;
+pub(crate) use self::draft::Draft;
+pub(crate) use self::folder::{FILE_NAME, MigrationFolder};
+pub(crate) use self::migration_file::{Brokers, Controllers, FIRST_PORT, MigrationFile, Port};

@@ -1,0 +1,219 @@
+//! `zk2kraft init`: writes the one file of a migration from what the cluster says of itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use checks::Facts;
+use controller::failure::Failure;
+use controller::words::counted;
+use controller::{describe_controllers, fresh_bytes, read_client_security};
+use kafka_config::controller_config::QuorumConfig;
+
+use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs, unusable_file};
+use crate::preflight::{Cluster, gather_from_brokers};
+use crate::setup::{BrokerMachine, Brokers, Controllers, Draft, FILE_NAME, FIRST_PORT, MigrationFile, MigrationFolder};
+
+/// The first of the controllers' ports if one shares its machine with a broker, which may have 9092.
+const FIRST_PORT_BESIDE_BROKER: u16 = 19090;
+
+const FIRST_ID: u16 = 3000;
+
+#[derive(clap::Args)]
+pub struct Args {
+    /// The machine of any one running broker, whose configuration is read
+    #[arg(long, value_name = "HOST", required_unless_present = "render")]
+    broker: Option<String>,
+
+    /// The machines of the controllers, usually three, by the names that brokers and clients reach them at
+    #[arg(long, value_name = "HOST,..", value_delimiter = ',', required_unless_present = "render")]
+    controllers: Vec<String>,
+
+    /// The folder on all machines with the release of Kafka that the cluster will run
+    #[arg(long, value_name = "DIR", required_unless_present = "render")]
+    kafka: Option<String>,
+
+    /// How to run a command as root on the machine {host}, without a password
+    #[arg(long, value_name = "COMMAND", default_value = "ssh {host} sudo")]
+    reach: String,
+
+    /// The path of the broker's file there, if several brokers run on that machine, or none
+    #[arg(long, value_name = "FILE")]
+    broker_config: Option<String>,
+
+    /// The brokers will get migration settings first, as in docs/migration-mode.md
+    #[arg(long)]
+    migration_mode: bool,
+
+    /// Write a folder for each controller's machine into this one, from the existing zk2kraft.toml
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["broker", "controllers", "kafka", "broker_config", "migration_mode"])]
+    render: Option<PathBuf>,
+}
+
+pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+    let folder = MigrationFolder::here()?;
+    match (&args.render, folder.read()?) {
+        (Some(target), Some(file)) => render(&folder, &file, target),
+        (Some(_), None) => Err(Failure::usage(format!("there is no {FILE_NAME} in this folder")).next("run `zk2kraft init` without --render first")),
+        (None, Some(file)) => Err(Failure::blocked(format!("this folder has the {FILE_NAME} of cluster {} already", file.cluster))
+            .next("use one folder for each cluster")
+            .next("to write it again, delete it, but keep the folder secrets: controllers may run with its keys and passwords")),
+        (None, None) => Interrupt::listen()?.unless_requested(describe_cluster(args, &folder, shell)).await,
+    }
+}
+
+async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -> VerbResult {
+    let (host, release) = (args.broker.unwrap_or_default(), args.kafka.unwrap_or_default());
+    let machine = BrokerMachine::read(&args.reach, &host, args.broker_config.as_deref()).await?;
+    let zookeeper = machine.config.get("zookeeper.connect").ok_or_else(|| {
+        Failure::failed(format!("{} on {host} has no zookeeper.connect", machine.config_path))
+            .next("name a broker that runs on ZooKeeper")
+    })?;
+    let mut draft = Draft::of(&machine.config, &machine.jaas);
+    let mut file = MigrationFile {
+        cluster: String::new(),
+        zookeeper: zookeeper.to_owned(),
+        reach: args.reach,
+        controllers: Controllers::on(args.controllers, FIRST_ID, FIRST_PORT, draft.own_protocol()),
+        brokers: Brokers {
+            config: machine.config_path.clone(),
+            release: release.trim_end_matches('/').to_owned(),
+            migration_mode: args.migration_mode,
+            inter_broker_listener: draft.inter_broker_listener(),
+            listeners: draft.listeners.iter().map(|(name, protocol)| (name.clone(), protocol.to_string())).collect(),
+        },
+        settings: BTreeMap::new(),
+    };
+    file.validate().map_err(|why| {
+        Failure::usage(format!("no {FILE_NAME} can be written from these flags")).why(why).next("correct them")
+    })?;
+    copy_authorities(&machine, &mut draft, folder).await?;
+    if !machine.has_release(&file.brokers.release).await {
+        draft.notes.push(format!("{host} has no release of Kafka in {release} yet"));
+    }
+
+    // The brokers are asked with what is known so far.
+    let earlier = folder.secret_lines()?;
+    let mut first = draft.clone();
+    first.add_own_users(&earlier, fresh_digits)?;
+    let missing = save(&first, &mut file, folder)?;
+    let Cluster { summary, facts } = ask_cluster(&file, &missing, folder, shell).await?;
+    draft.add_shared_settings(&facts.brokers, args.migration_mode);
+    draft.add_own_users(&folder.secret_lines()?, fresh_digits)?;
+    file.cluster = summary.cluster_id;
+    avoid_brokers(&mut file.controllers, &facts, &host);
+    let missing = save(&draft, &mut file, folder)?;
+    folder.create(&file)?;
+
+    let (asked, all) = (facts.brokers.settings.len(), facts.brokers.running.len());
+    if asked < all {
+        draft.notes.push(
+            "not every broker could be asked for its settings: `zk2kraft preflight` says why, and compares them"
+                .to_owned(),
+        );
+    }
+    let outcome = Outcome::done()
+        .say(format!("read {host}:{}, and asked {asked} of {}", machine.config_path, counted(all, "broker")))
+        .say(format!("wrote {FILE_NAME} and secrets/ for cluster {}; keep a copy of both", file.cluster));
+    let lines = draft
+        .notes
+        .iter()
+        .map(|note| format!("note: {note}"))
+        .chain(list_missing(&missing).map(|it| format!("missing: {it}")));
+    let outcome = lines.fold(outcome, Outcome::say).say("next: zk2kraft preflight");
+    Ok(outcome
+        .field("cluster_id", &file.cluster)
+        .field("brokers_asked", asked)
+        .field("notes", &draft.notes)
+        .field("missing", &missing))
+}
+
+/// A file that the operator has supplied, or that was copied earlier, stays.
+async fn copy_authorities(
+    machine: &BrokerMachine,
+    draft: &mut Draft<'_>,
+    folder: &MigrationFolder,
+) -> Result<(), Failure> {
+    for (name, stores) in
+        draft.authorities.iter().filter(|(name, stores)| !stores.is_empty() && !folder.has_secret(name))
+    {
+        match futures::future::try_join_all(stores.iter().map(|store| machine.read_certificates(store))).await {
+            Ok(certificates) => folder.write_secret(name, &certificates.concat())?,
+            Err(failure) => draft.notes.push(format!("the certificates for secrets/{name} were not copied: {failure}")),
+        }
+    }
+    Ok(())
+}
+
+/// Writes the secrets of a draft, and puts its settings into `file`. Returns what is missing.
+fn save(
+    draft: &Draft<'_>,
+    file: &mut MigrationFile,
+    folder: &MigrationFolder,
+) -> Result<BTreeMap<String, String>, Failure> {
+    file.set_settings(&draft.settings);
+    folder.add_secret_lines(&draft.secrets)?;
+    draft.files.iter().try_for_each(|(name, content)| folder.write_secret(name, &content.text()))?;
+    folder.complete_secrets(file)
+}
+
+async fn ask_cluster(
+    file: &MigrationFile,
+    missing: &BTreeMap<String, String>,
+    folder: &MigrationFolder,
+    shell: &Shell,
+) -> Result<Cluster, Failure> {
+    let for_zookeeper: BTreeMap<_, _> =
+        missing.clone().into_iter().filter(|(name, _)| name.starts_with("zookeeper")).collect();
+    if !for_zookeeper.is_empty() {
+        return Err(Failure::blocked("ZooKeeper can't be asked yet")
+            .whys(list_missing(&for_zookeeper))
+            .next("add these files, then run the same command again"));
+    }
+    let path = folder.write_local_file(file, missing)?;
+    let local = ZooKeeperArgs { zookeeper_config: Some(path.clone()), ..ZooKeeperArgs::default() };
+    let (quorum, unusable): (QuorumConfig, _) = (local.quorum()?, |error| unusable_file(&path, &error));
+    let (controllers, security) =
+        (describe_controllers(&quorum).map_err(unusable)?, read_client_security(&quorum).map_err(unusable)?);
+    gather_from_brokers(&local.open(shell)?, &controllers, &security).await
+}
+
+/// Chooses ids and ports that no broker has.
+fn avoid_brokers(controllers: &mut Controllers, facts: &Facts, read_host: &str) {
+    let registrations = &facts.zookeeper.registrations;
+    while controllers.members().any(|(id, _)| registrations.contains_key(&id)) && controllers.first_id < u16::MAX - 1000
+    {
+        controllers.first_id += 1000;
+    }
+    let hosts = registrations.values().flat_map(|broker| broker.endpoints.values()).filter_map(|it| it.host.as_deref());
+    let hosts: BTreeSet<_> = hosts.chain([read_host]).collect();
+    if controllers.hosts.iter().any(|host| hosts.contains(host.as_str())) {
+        controllers.first_port = FIRST_PORT_BESIDE_BROKER;
+    }
+}
+
+fn fresh_digits(count: usize) -> Result<String, Failure> {
+    let mut bytes = vec![0; count / 2];
+    fresh_bytes(&mut bytes)?;
+    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+}
+
+fn list_missing(missing: &BTreeMap<String, String>) -> impl Iterator<Item = String> {
+    missing.iter().map(|(name, how)| format!("secrets/{name}: {how}"))
+}
+
+fn render(folder: &MigrationFolder, file: &MigrationFile, target: &Path) -> VerbResult {
+    let missing = folder.complete_secrets(file)?;
+    if !missing.is_empty() {
+        let failure = Failure::blocked("files are missing that only you can supply").whys(list_missing(&missing));
+        return Err(failure.next("add them, then run the same command again").field("missing", &missing));
+    }
+    folder.render(file, target)?;
+    let outcome = Outcome::done().say(format!(
+        "wrote a folder for each machine into {}; they have secrets, so delete them afterwards",
+        target.display()
+    ));
+    let outcome =
+        outcome.say("with the package installed there (docs/install.md), these commands start the controllers:");
+    let commands = file.start_commands(target);
+    Ok(commands.iter().map(|command| format!("  {command}")).fold(outcome, Outcome::say).field("commands", &commands))
+}
