@@ -84,6 +84,8 @@ pub struct ControllerFacts {
     pub names_authorizer: bool,
     /// The user as which Kafka's controllers will log in at each other, or why there is none; `None` if that is not known.
     pub principal: Option<Result<Principal, String>>,
+    /// A host in `controller.quorum.voters` that the certificate at their own listener does not name, although Kafka will verify that.
+    pub uncertified_host: Option<String>,
     /// The files that they need and only the operator can supply, each with how.
     pub missing_files: BTreeMap<String, String>,
     /// What could not be tried on this machine, such as a keytab that is elsewhere: its name, and the reason.
@@ -108,6 +110,7 @@ impl Default for ControllerFacts {
             authorizer: None,
             names_authorizer: false,
             principal: None,
+            uncertified_host: None,
             missing_files: BTreeMap::new(),
             unchecked: BTreeMap::new(),
         }

@@ -21,7 +21,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::{PeerOptions, PeerSecurity};
 use store_zk::client::config::ZkSettings;
 
-use crate::hand_over::{OwnPrincipal, Successor, find_own_principal};
+use crate::hand_over::{OwnPrincipal, Successor, find_own_principal, find_uncertified_host};
 use crate::options::{ControllerOptions, ServeBrokers};
 
 /// The share of ZooKeeper's topics that a full sync may delete by default.
@@ -93,6 +93,7 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
         authorizer: serving.admin.authorizer,
         names_authorizer: serving.names_authorizer,
         principal,
+        uncertified_host: find_uncertified_host(quorum, None),
         missing_files: BTreeMap::new(),
         unchecked: unchecked.into_iter().collect(),
     })
@@ -105,6 +106,7 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
 pub fn describe_controller(config: &ControllerConfig) -> Result<ControllerFacts, ConfigError> {
     let mut facts = describe_controllers(&config.quorum)?;
     facts.ids.insert(config.node_id);
+    facts.uncertified_host = find_uncertified_host(&config.quorum, Some(config.node_id));
     facts
         .unprotected_peer_addresses
         .extend(config.peer_listener.clone().filter(|_| config.quorum.peer_protocol == PeerProtocol::Unset));

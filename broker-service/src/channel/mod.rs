@@ -64,7 +64,7 @@ use self::queue::Queue;
 pub(crate) use self::sasl::owner_of_token;
 pub use self::sasl::{OAUTHBEARER, OAuthLogin, SaslCredentials, SaslMechanism, TokenProvider, TokenSource};
 pub use self::security::{BrokerFiles, ChannelSecurity, IdentityFiles};
-pub use self::settings::{BrokerSettings, KNOWN_AUTHORIZERS, key_at, keys};
+pub use self::settings::{BrokerSettings, KNOWN_AUTHORIZERS, is_loopback, key_at, keys};
 use self::trouble::Troubles;
 pub(crate) use self::trouble::{Pauses, Trouble};
 

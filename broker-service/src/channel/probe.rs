@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use broker_registry::ProbeResult;
-use kafka_protocol::messages::StopReplicaRequest;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{InitProducerIdRequest, StopReplicaRequest};
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::metadata_version::MetadataVersion;
 use migration::propagate::{ControllerMode, Receiver};
@@ -16,6 +17,7 @@ use super::TcpBrokerChannel;
 use super::connection::{connect, stop_nothing};
 use super::describe::settings_of;
 use super::followers::can_follow;
+use super::keys::AUTHORIZER;
 use super::link::Link;
 use super::security::ChannelSecurity;
 use super::settings::BrokerSettings;
@@ -176,7 +178,9 @@ async fn ask(
     ids.agree(link, own, receiver.id).await?;
     let in_migration_mode = receiver.mode != ControllerMode::ZooKeeper;
     let rules = rules.as_ref().ok_or_else(|| "this controller has no rules for the settings of brokers".to_owned())?;
-    let reasons = rules.find_objections(receiver, settings_of(link, own, receiver.id).await?);
+    let settings = settings_of(link, own, receiver.id).await?;
+    let has_authorizer = settings.as_ref().is_ok_and(|it| it.get(AUTHORIZER).is_some());
+    let reasons = rules.find_objections(receiver, settings);
     if !reasons.is_empty() {
         // It has accepted the controller, and may be restarted with other settings at any moment.
         return Err(Trouble::Passing(reasons.join(", and ")));
@@ -184,10 +188,26 @@ async fn ask(
     if in_migration_mode {
         return Ok(());
     }
+    if has_authorizer {
+        may_take_producer_ids(link, own).await?;
+    }
     match metadata {
         Some(metadata) => can_follow(link, own, *metadata).await,
         None => Ok(()),
     }
+}
+
+/// After the takeover the controller uses up a broker's producer ids, to make it call. This request takes none, because it has an id without
+/// an epoch, which Kafka checks after the right (`KafkaApis.handleInitProducerIdRequest`).
+async fn may_take_producer_ids(link: &mut Link, own: NodeId) -> Result<(), Trouble> {
+    let request =
+        InitProducerIdRequest::default().with_transactional_id(None).with_producer_id(0.into()).with_producer_epoch(-1);
+    if link.ask(&request, 4, own).await?.error_code == ResponseError::ClusterAuthorizationFailed.code() {
+        return Err(Trouble::Passing(
+            "the controllers' user lacks IdempotentWrite on the cluster: allow that with kafka-acls.sh".to_owned(),
+        ));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -8,9 +8,9 @@ use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP
 use kafka_config::cluster_settings::ClusterSettings;
 
 use self::keys::{
-    AUTHORIZER, BETWEEN_BROKERS, CLIENT_AUTH, CONTROL_PLANE, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS,
-    MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_BETWEEN_BROKERS, PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL,
-    TIERED,
+    AUTHORIZER, BETWEEN_BROKERS, CLIENT_AUTH, CONTROL_PLANE, KERBEROS_RULES, KERBEROS_SERVICE, LISTENERS, MECHANISM,
+    MECHANISMS, MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_BETWEEN_BROKERS, PROTOCOL_MAP,
+    PROTOCOL_VERSION, SET_ACL, TIERED,
 };
 
 /// The keys that [`BrokerSettings`] keeps.
@@ -23,6 +23,10 @@ pub mod keys {
     pub const BETWEEN_BROKERS: &str = "inter.broker.listener.name";
     /// Determines the listener between brokers if [`BETWEEN_BROKERS`] is not set.
     pub const PROTOCOL_BETWEEN_BROKERS: &str = "security.inter.broker.protocol";
+    /// The addresses that it binds.
+    pub const LISTENERS: &str = "listeners";
+    /// If empty, a certificate need not name its host.
+    pub const VERIFY_HOST: &str = "ssl.endpoint.identification.algorithm";
     /// The protocol of each listener.
     pub const PROTOCOL_MAP: &str = "listener.security.protocol.map";
     /// How brokers log in at each other.
@@ -50,7 +54,8 @@ pub mod keys {
 }
 
 /// The settings that decide whether a broker can be taken over, and later restarted.
-const LOOKED_AT: [&str; 18] = [
+const LOOKED_AT: [&str; 19] = [
+    LISTENERS,
     PROTOCOL_VERSION,
     CONTROL_PLANE,
     BETWEEN_BROKERS,
@@ -124,6 +129,16 @@ impl BrokerSettings {
         self.certificates(listener).is_some()
     }
 
+    /// The name of each listener, as it is written, and the address that it binds.
+    pub fn listeners(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.get(LISTENERS).unwrap_or_default().split(',').filter_map(|it| it.trim().split_once("://"))
+    }
+
+    /// Whether the listener with this name can only be reached from the broker's own machine.
+    pub fn is_on_loopback(&self, listener: &str) -> bool {
+        self.listeners().any(|(name, address)| name.eq_ignore_ascii_case(listener) && is_loopback(address))
+    }
+
     /// `min.insync.replicas`, which applies to topics without a value of their own.
     pub fn min_in_sync(&self) -> Option<usize> {
         self.get(MIN_IN_SYNC)?.parse().ok()
@@ -164,6 +179,11 @@ impl BrokerSettings {
         let rules = self.at(listener, PRINCIPAL_RULES).unwrap_or("DEFAULT");
         (by_tls_alone && auth != "none").then_some((auth, rules))
     }
+}
+
+/// Whether `HOST:PORT` is an address of the loopback interface.
+pub fn is_loopback(address: &str) -> bool {
+    address.starts_with("localhost:") || address.parse().is_ok_and(|it: std::net::SocketAddr| it.ip().is_loopback())
 }
 
 /// The key of a setting for the listener with this name alone.

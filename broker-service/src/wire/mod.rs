@@ -30,6 +30,8 @@ pub(crate) use guard::decode_response;
 pub use listener::{ClientLogin, ListenerLimits, ListenerPort, listen, listen_among_brokers};
 pub use login::{PLAIN, PlainUsers};
 pub use relay::{Neighbour, Neighbours};
-pub use security::{ClientCertificates, ListenerFiles, ListenerSecurity, certificate_principal};
+pub use security::{
+    ClientCertificates, ListenerFiles, ListenerSecurity, certificate_names_host, certificate_principal,
+};
 #[cfg(feature = "tls")]
 pub use tls::ListenerTls;

@@ -48,6 +48,18 @@ pub fn certificate_principal(files: &ListenerFiles) -> Result<Principal> {
     Err(crate::not_compiled_in("reading certificates"))
 }
 
+/// Whether Kafka's clients take the certificate in these files for that of `host`.
+///
+/// # Errors
+/// As [`ListenerSecurity::with_tls`].
+#[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "they are read with the feature alone"))]
+pub fn certificate_names_host(files: &ListenerFiles, host: &str) -> Result<bool> {
+    #[cfg(feature = "tls")]
+    return super::tls::names_host(files, host);
+    #[cfg(not(feature = "tls"))]
+    Err(crate::not_compiled_in("reading certificates"))
+}
+
 /// The security of a listener. By default it has none: every client that reaches the port can read and change
 /// everything. Use that only on loopback, or in an isolated network.
 #[derive(Debug, Clone, Default)]

@@ -10,8 +10,10 @@ use store_kraft::pem::{self, FromFiles, unusable};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::client::verify_server_name;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use tokio_rustls::rustls::{CertificateError, Error as TlsError, ServerConfig};
 use tokio_rustls::server::TlsStream;
 
 use super::login::record_failed_login;
@@ -32,6 +34,25 @@ pub(super) fn principal_of(files: &ListenerFiles) -> Result<Principal> {
     let rules = rules_of(files)?;
     let named = shown.first().ok_or_else(|| "it has no certificate".to_owned()).and_then(|it| named(it, &rules));
     named.map_err(|reason| unusable(&files.certificate, reason))
+}
+
+/// Whether Java takes the first certificate in these files for that of `host`. Unlike rustls, it falls back on the subject if there is no DNS
+/// name among the alternative ones (`sun.security.util.HostnameChecker`).
+pub(super) fn names_host(files: &ListenerFiles, host: &str) -> Result<bool> {
+    let shown = pem::certificates(&files.certificate)?;
+    let first = shown.first().ok_or_else(|| unusable(&files.certificate, "it has no certificate".to_owned()))?;
+    let parsed = ParsedCertificate::try_from(first).map_err(|error| unusable(&files.certificate, error.to_string()))?;
+    let Ok(name) = ServerName::try_from(host) else { return Ok(false) };
+    Ok(match verify_server_name(&parsed, &name) {
+        Err(TlsError::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. })) => {
+            let has_it =
+                |subject: String| subject.split(',').any(|part| part.eq_ignore_ascii_case(&format!("CN={host}")));
+            matches!(name, ServerName::DnsName(_))
+                && !presented.iter().any(|it| it.starts_with("DnsName"))
+                && subject(first).is_some_and(has_it)
+        }
+        verified => verified.is_ok(),
+    })
 }
 
 fn rules_of(files: &ListenerFiles) -> Result<PrincipalRules> {

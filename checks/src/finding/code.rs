@@ -142,6 +142,14 @@ codes! {
         "the user with which brokers and Kafka's controllers would log in at the controllers' listener is missing, or \
          is not among the `super.users`. The first broker that is restarted would exit, and Kafka's controllers could \
          elect no leader";
+    ControllerListenerName = "CONTROLLER_LISTENER_NAME", Blocker,
+        "the controllers' listener must be called `CONTROLLER`, or `KRAFT_CONTROLLER` if brokers have a listener of that \
+         name. Brokers get that name, and with another they would not start once `kraft.version` is raised";
+    ControllerCertificate = "CONTROLLER_CERTIFICATE", Blocker,
+        "the certificate at the controllers' listener does not name the controller's host, so Kafka's controllers would \
+         refuse each other after the hand-over";
+    RelayExposed = "RELAY_EXPOSED", Blocker,
+        "brokers bind a listener to the loopback interface, and the controllers would serve it to other machines";
     BrokersUnserved = "BROKERS_UNSERVED", Blocker,
         "brokers run, and the controller's file has no `listeners`, so they would be left without a controller";
     DescribeDenied = "DESCRIBE_DENIED", Blocker,
@@ -160,6 +168,9 @@ codes! {
     BrokerListOpen = "BROKER_LIST_OPEN", Warning,
         "brokers ask for a login, but every client of ZooKeeper may register a broker, and so get at logins \
          (docs/threat-model.md), with or without the migration. Let only brokers and controllers reach ZooKeeper";
+    RelayOpen = "RELAY_OPEN", Warning,
+        "the controllers stand in for a listener without a login, while others have one. Give that port the firewall \
+         that it has at the brokers";
     PartitionOffline = "PARTITION_OFFLINE", Warning,
         "these partitions have no leader, so clients can't read or write them. They are copied as they are";
     PartitionUnderReplicated = "PARTITION_UNDER_REPLICATED", Warning,

@@ -1,6 +1,6 @@
 //! Rules for what brokers have registered, and for whether they answer.
 
-use broker_service::channel::Followable;
+use broker_service::channel::{BrokerSettings, Followable};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, SecurityProtocol};
@@ -78,6 +78,25 @@ pub(super) fn old_releases(facts: &Facts) -> Vec<Finding> {
     facts.brokers.followable.iter().filter_map(finding).collect()
 }
 
+/// With `kraft.version` 1 a broker looks the leader's address up by its own name for that listener, and exits if the leader has another.
+pub(super) fn other_listener_names(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
+    let finding = |(subject, _, settings): (Subject, _, BrokerSettings)| {
+        let (theirs, ours) = (
+            BrokerConfig::controllers_listener_beside(settings.listeners().map(|(name, _)| name)),
+            &controllers.own_listener,
+        );
+        let cause = format!(
+            "it will call the controllers' listener {theirs}, and they call it {ours}, so it would not start once kraft.version is raised"
+        );
+        let remedy = format!(
+            "rename the listener to {theirs} in the controllers' file, beginning with {}",
+            keys::LISTENER_NAMES
+        );
+        (!theirs.eq_ignore_ascii_case(ours)).then(|| Finding::new(Code::ControllerListenerName, subject, cause, remedy))
+    };
+    brokers.known_settings().filter_map(finding).collect()
+}
+
 /// A dynamic map replaces the one in the file. If it lacks the controllers' listener, Kafka applies none of the broker's dynamic configs.
 pub(super) fn incomplete_dynamic_maps(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
     let finding = |(id, map): (&NodeId, &String)| {
@@ -103,8 +122,6 @@ pub(super) fn incomplete_dynamic_maps(Facts { controllers, brokers, .. }: &Facts
 
 #[cfg(test)]
 mod tests {
-    use broker_service::channel::BrokerSettings;
-
     use super::*;
 
     #[test]
@@ -119,6 +136,21 @@ mod tests {
             .push(crate::BrokerFile { name: "file".into(), config: BrokerConfig::parse("broker.id=4").unwrap() });
         let found: Vec<_> = unknown_settings(&facts).into_iter().map(|it| (it.code, it.subject)).collect();
         assert_eq!(found, [(Code::DescribeDenied, NodeId(2).into()), (Code::BrokerNotAsked, NodeId(3).into())]);
+    }
+
+    #[test]
+    fn brokers_and_controllers_must_have_one_name_for_the_controllers_listener() {
+        for (listeners, own, is_refused) in [
+            ("IN://:1", "CONTROLLER", false),
+            ("IN://:1", "CTRL", true),
+            ("CONTROLLER://:1", "CONTROLLER", true),
+            ("CONTROLLER://:1", "KRAFT_CONTROLLER", false),
+        ] {
+            let mut facts = Facts::default();
+            facts.controllers.own_listener = own.into();
+            facts.brokers.settings.insert(NodeId(1), BrokerSettings::of([("listeners", listeners)]));
+            assert_eq!(other_listener_names(&facts).len(), usize::from(is_refused), "{listeners}, {own}");
+        }
     }
 
     #[test]

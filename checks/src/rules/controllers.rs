@@ -1,7 +1,7 @@
 //! Rules for the controllers' own file.
 
-use std::net::SocketAddr;
-
+use broker_service::channel::keys::VERIFY_HOST;
+use broker_service::channel::{BrokerSettings, is_loopback, key_at};
 use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
 
@@ -67,9 +67,6 @@ pub(super) fn open_listener(facts: &Facts) -> Vec<Finding> {
 
 /// The brokers' login protects nothing while any client can pose as a controller.
 pub(super) fn open_quorum(Facts { controllers, .. }: &Facts) -> Vec<Finding> {
-    let is_local = |address: &str| {
-        address.starts_with("localhost:") || address.parse().is_ok_and(|it: SocketAddr| it.ip().is_loopback())
-    };
     let is_protected = has_login(controllers, &controllers.own_listener);
     let cause = "brokers must log in at the controllers, but any client that reaches this port could read the log, and pose as a controller";
     let remedy = format!(
@@ -78,8 +75,63 @@ pub(super) fn open_quorum(Facts { controllers, .. }: &Facts) -> Vec<Finding> {
         keys::PEER_TRUSTSTORE,
         keys::PEER_PROTOCOL
     );
-    let open = controllers.unprotected_peer_addresses.iter().filter(|address| is_protected && !is_local(address));
+    let open = controllers.unprotected_peer_addresses.iter().filter(|address| is_protected && !is_loopback(address));
     open.map(|address| Finding::new(Code::QuorumOpen, Subject::Other(address.clone()), cause, &remedy)).collect()
+}
+
+/// The relays for listeners of which this is true at any broker.
+fn relays_where(facts: &Facts, is_meant: impl Fn(&BrokerSettings, &str) -> bool) -> impl Iterator<Item = &String> {
+    facts
+        .controllers
+        .relays
+        .keys()
+        .filter(move |name| facts.brokers.known_settings().any(|(_, _, broker)| is_meant(&broker, name)))
+}
+
+/// A relay has the logins of the brokers' listener, but not its address.
+pub(super) fn exposed_relays(facts: &Facts) -> Vec<Finding> {
+    let is_reachable = facts.controllers.hosts.values().flatten().any(|address| !address.is_loopback());
+    let finding = |name: &String| {
+        let cause =
+            format!("brokers open {name} only to their own machine, but the controllers would open it to the network");
+        let remedy = format!(
+            "remove {} from the controllers' file, or {name} from brokers.listeners in zk2kraft.toml",
+            keys::relay(name)
+        );
+        Finding::new(Code::RelayExposed, listener(name), cause, remedy)
+    };
+    relays_where(facts, |broker, name| is_reachable && broker.is_on_loopback(name)).map(finding).collect()
+}
+
+/// Nor has it the brokers' firewall, which we can't see.
+pub(super) fn open_relays(facts: &Facts) -> Vec<Finding> {
+    let asks_for_login = |broker: &BrokerSettings, name: &str| {
+        broker.protocol_of(name).is_some_and(|it| it.sasl) || broker.has_mtls_at(name)
+    };
+    let is_open = |broker: &BrokerSettings, name: &str| {
+        !asks_for_login(broker, name)
+            && broker.listeners().any(|(other, _)| asks_for_login(broker, &other.to_uppercase()))
+    };
+    let cause = "unlike other listeners it has no login, and the controllers will serve it at their own addresses";
+    let remedy = "with a firewall, let only those hosts reach that port of the controllers that can reach it at the brokers; the same goes for \
+                  the controllers' own listener if that has no login";
+    relays_where(facts, is_open).map(|name| Finding::new(Code::RelayOpen, listener(name), cause, remedy)).collect()
+}
+
+/// Our controllers don't connect to each other there, so it would only show after the hand-over.
+pub(super) fn uncertified_host(Facts { controllers, .. }: &Facts) -> Vec<Finding> {
+    let own = &controllers.own_listener;
+    let finding = |host| {
+        let cause = format!(
+            "its certificate does not name {host}, so Kafka's controllers would refuse each other, and elect no leader"
+        );
+        let remedy = format!(
+            "use one with that name; or, if your brokers don't verify names either, set {}= in the controllers' file",
+            key_at(own, VERIFY_HOST)
+        );
+        Finding::new(Code::ControllerCertificate, listener(own), cause, remedy)
+    };
+    controllers.uncertified_host.iter().map(finding).collect()
 }
 
 /// Brokers don't authorize the requests that they forward; the controller does (KIP-801).
@@ -152,7 +204,6 @@ pub(super) fn unchecked_files(facts: &Facts) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use broker_service::Principal;
-    use broker_service::channel::BrokerSettings;
     use broker_service::decide::authorize::Authorizer;
 
     use super::*;
@@ -195,6 +246,23 @@ mod tests {
             let mut facts = with_file(&format!("CONTROLLER:{protocol}"), &[]);
             facts.controllers.unprotected_peer_addresses.insert(address.to_owned());
             assert_eq!(open_quorum(&facts).len(), usize::from(is_refused), "{protocol}, {address}");
+        }
+    }
+
+    #[test]
+    fn a_relay_opens_no_door_unnoticed_that_the_network_closes_at_the_brokers() {
+        for (listeners, host, expected) in [
+            ("PLAINTEXT://:1,SSL://localhost:2", "10.0.0.1", None),
+            ("PLAINTEXT://127.0.0.1:1", "10.0.0.1", Some(Code::RelayExposed)),
+            ("PLAINTEXT://127.0.0.1:1", "127.0.0.1", None),
+            ("PLAINTEXT://:1,SASL_SSL://:2", "10.0.0.1", Some(Code::RelayOpen)),
+        ] {
+            let mut facts = Facts::default();
+            facts.controllers.relays.insert("PLAINTEXT".into(), kafka_config::SecurityProtocol::PLAINTEXT);
+            facts.controllers.hosts.insert("c".into(), vec![host.parse().unwrap()]);
+            facts.brokers.settings.insert(NodeId(1), BrokerSettings::of([("listeners", listeners)]));
+            let found = [exposed_relays(&facts), open_relays(&facts)].concat();
+            assert_eq!(found.first().map(|it| it.code), expected, "{listeners}, {host}");
         }
     }
 

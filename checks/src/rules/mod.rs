@@ -20,7 +20,7 @@ pub enum Stage {
     FirstStart,
     /// A controller has opened its log. The brokers may depend on it already, so only what would do harm counts.
     Start,
-    /// The controller role in ZooKeeper is about to be claimed.
+    /// The controller role in ZooKeeper is about to be claimed. Any finding about a broker prevents that, whatever its severity.
     Takeover,
     /// The controllers are in charge, and keep asking the brokers.
     InCharge,
@@ -42,6 +42,9 @@ const RULES: &[(Rule, &[Stage])] = {
         (controllers::unserved_brokers, &[Launch]),
         (controllers::open_listener, &[Launch]),
         (controllers::open_quorum, &[Launch]),
+        (controllers::exposed_relays, &[Takeover, InCharge]),
+        (controllers::open_relays, &[]),
+        (controllers::uncertified_host, &[FirstStart, HandOver]),
         (controllers::missing_authorizer, &[Start]),
         (controllers::missing_super_user, &[FirstStart, HandOver]),
         (controllers::refused_keytabs, &[FirstStart]),
@@ -58,6 +61,7 @@ const RULES: &[(Rule, &[Stage])] = {
         (brokers::unknown_settings, &[Takeover, InCharge]),
         (brokers::unreachable_listeners, &[]),
         (brokers::old_releases, &[]),
+        (brokers::other_listener_names, &[Takeover, Restart]),
         (brokers::incomplete_dynamic_maps, &[Restart]),
         (broker_settings::unfit_settings, &[Takeover, InCharge]),
         (shared_settings::harmful_differences, &[Start]),

@@ -28,4 +28,4 @@ pub use self::judge::{Judgement, Standing, judge};
 pub use self::left_behind::may_follow;
 pub use self::release::KafkaRelease;
 pub use self::successor::{KAFKA_PROPERTIES, Successor};
-pub(crate) use self::successor::{OwnPrincipal, find_own_principal};
+pub(crate) use self::successor::{OwnPrincipal, find_own_principal, find_uncertified_host};

@@ -6,13 +6,14 @@ use std::path::Path;
 
 use broker_service::Principal;
 use broker_service::channel::BrokerSettings;
+use broker_service::channel::keys::VERIFY_HOST;
 use broker_service::settings::{ListenerSettings, listener_files};
-use broker_service::wire::{ClientCertificates, certificate_principal};
+use broker_service::wire::{ClientCertificates, certificate_names_host, certificate_principal};
 use kafka_config::cluster_settings::{ACCEPT_PREFIX, Role, role_of};
 pub(super) use kafka_config::controller_config::keys::VOTERS;
 use kafka_config::controller_config::{ControllerConfig, QuorumConfig, keys};
 use kafka_config::kraft_mode::PROTOCOL_MAP;
-use kafka_config::{BrokerConfig, ConfigError, Properties, SecurityProtocol, Voters};
+use kafka_config::{BrokerConfig, ConfigError, Properties, SecurityProtocol, Voters, split_address};
 use metadata_core::id::NodeId;
 
 use crate::failure::Failure;
@@ -28,6 +29,8 @@ pub struct Successor {
     pub(crate) accepted: Properties,
     /// The principal of Kafka's controllers at each other's listener, or why there is none.
     pub principal: Result<Principal, String>,
+    /// Its host, if its certificate does not name that.
+    pub(super) uncertified_host: Option<String>,
     /// Settings that an operator has to add.
     pub missing: Vec<String>,
 }
@@ -48,6 +51,7 @@ impl Successor {
                 OwnPrincipal::Known(principal) => Ok(principal),
                 OwnPrincipal::Missing(why) | OwnPrincipal::Unreadable(why) => Err(why),
             },
+            uncertified_host: find_uncertified_host(&config.quorum, Some(config.node_id)),
             missing: Vec::new(),
         };
         if settings.protocol.is_some_and(|it| it.tls) && ours.at_listener(name, "ssl.truststore.location").is_none() {
@@ -127,6 +131,18 @@ pub(crate) fn find_own_principal(quorum: &QuorumConfig) -> Result<OwnPrincipal, 
         (_, Some(files)) => read(certificate_principal(&files).map_err(|error| error.to_string())),
         (_, None) => OwnPrincipal::Known(Principal::anonymous()),
     })
+}
+
+/// The host of controller `id`, if Kafka's controllers would not take the certificate at the controllers' listener for that host's. Without an
+/// id, it is enough that it names any of them. A certificate that can't be read is refused when a controller starts.
+pub(crate) fn find_uncertified_host(quorum: &QuorumConfig, id: Option<NodeId>) -> Option<String> {
+    let (properties, name) = (&quorum.properties, &quorum.listener_name);
+    let is_verified = properties.at_listener(name, VERIFY_HOST).is_none_or(|it| !it.trim().is_empty());
+    let files = listener_files(properties, name).ok().flatten().filter(|_| is_verified)?;
+    let voters = quorum.voters.as_ref()?.0.iter().filter(|(voter, _)| id.is_none_or(|id| id == **voter));
+    let hosts: Vec<_> = voters.filter_map(|(_, address)| Some(split_address(address)?.0)).collect();
+    let names_none = hosts.iter().all(|host| certificate_names_host(&files, host).is_ok_and(|it| !it));
+    hosts.first().filter(|_| names_none).map(|&host| host.to_owned())
 }
 
 fn select(all: &Properties, is_kept: impl Fn(&str) -> bool) -> Properties {

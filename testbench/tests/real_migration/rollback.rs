@@ -87,8 +87,7 @@ async fn claimed_and_nothing_copied(cluster: &Cluster) {
     let records =
         vec![VersionedRecord::new(level, 0), VersionedRecord::new(ZkMigrationState::PreMigration.to_record(), 0)];
     append(&log, records).await;
-    let mut args = ZooKeeperArgs::default();
-    args.zookeeper_config = Some(cluster.file("kafka.properties"));
+    let args = ZooKeeperArgs::in_file(cluster.file("kafka.properties"));
     let settings = args.settings().unwrap().unwrap();
     let store = zk_store(cluster.connector().await, &settings, found.quorum(), VERSION, None);
     let leadership = KraftLeadership { id: NodeId(3000), epoch };

@@ -53,6 +53,11 @@ impl ZooKeeper {
 }
 
 impl ZooKeeperArgs {
+    /// Only a file, which names the ZooKeeper.
+    pub fn in_file(path: PathBuf) -> Self {
+        Self { zookeeper_config: Some(path), ..Self::default() }
+    }
+
     /// Only a ZooKeeper, without a file.
     pub fn at(zookeeper: ConnectString) -> Self {
         Self { zookeeper: Some(zookeeper), ..Self::default() }

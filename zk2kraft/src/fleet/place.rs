@@ -36,7 +36,8 @@ pub fn members_in(folder: &Path) -> Vec<FleetMember> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let member = |entry: std::fs::DirEntry| {
         let name = entry.file_name();
-        let id = name.to_str()?.strip_prefix(PREFIX)?.parse().ok().map(NodeId)?;
+        // The package's service names a directory by the id alone.
+        let id = name.to_str()?.trim_start_matches(PREFIX).parse().ok().map(NodeId)?;
         let data_dir = entry.path();
         data_dir.join("meta.properties").exists().then_some(FleetMember { id, data_dir })
     };
@@ -109,7 +110,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(members_in(folder.path()), []);
         assert_eq!(leader_dir(folder.path()).await.unwrap(), folder.path());
-        for name in ["controller-3001", "controller-3000", "controller-x", "other-3002"] {
+        for name in ["3001", "controller-3000", "controller-x", "other-3002"] {
             std::fs::create_dir(folder.path().join(name)).unwrap();
             std::fs::write(folder.path().join(name).join("meta.properties"), "").unwrap();
         }

@@ -115,6 +115,37 @@ pub async fn gather_from_brokers(
     Ok(Cluster { summary, facts })
 }
 
+/// The dynamic configs of all brokers as ZooKeeper has them, with passwords still encrypted.
+///
+/// # Errors
+/// As [`gather`], or one of these znodes is not JSON.
+pub async fn read_dynamic_configs(zookeeper: &ZooKeeper) -> Result<Vec<(String, String)>, Failure> {
+    #[derive(Default, serde::Deserialize)]
+    struct Znode {
+        config: BTreeMap<String, String>,
+    }
+    let unread = |error| {
+        Failure::failed("the brokers' dynamic configs can't be read").why(format!("{error}")).next(CHECK_CREDENTIALS)
+    };
+    // It explains a wrong address, chroot or login.
+    look_first(zookeeper.connector.as_ref()).await?;
+    let (session, mut all) = (zookeeper.connector.connect().await?, Vec::new());
+    for name in session.get_children(path::BROKER_CONFIGS).await.map_err(unread)?.names {
+        let path = path::broker_config(&name);
+        let data = session.get_data(&path).await.map_err(unread)?.data;
+        let znode = if data.is_empty() { Ok(Znode::default()) } else { serde_json::from_slice(&data) };
+        all.extend(
+            znode
+                .map_err(|_| Failure::failed(format!("{path} can't be read")).next("run `zk2kraft preflight`"))?
+                .config,
+        );
+    }
+    if let Err(error) = session.close().await {
+        tracing::debug!("the session of a look was not closed: {error}");
+    }
+    Ok(all)
+}
+
 /// Asks where the controllers will. Until that is chosen it tries each listener, because at some of them they may be anonymous.
 async fn ask_for_settings(
     id: NodeId,

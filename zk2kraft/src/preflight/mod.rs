@@ -8,5 +8,5 @@ mod rest;
 #[cfg(test)]
 mod tests;
 
-pub use self::gather::{Cluster, gather, gather_from_brokers, gather_without_metadata};
+pub use self::gather::{Cluster, gather, gather_from_brokers, gather_without_metadata, read_dynamic_configs};
 pub use self::rest::rest;

@@ -45,7 +45,8 @@ pub(crate) fn check_restart(
     };
     let mut facts = Facts::default();
     facts.controllers.file = hidden_part(BrokerSettings::of(controller.iter()));
-    facts.controllers.own_listener = controller.get(keys::LISTENER_NAMES).unwrap_or_default().to_owned();
+    facts.controllers.own_listener =
+        controller.get(keys::LISTENER_NAMES).unwrap_or(file.controllers_listener()).to_owned();
     facts.brokers.settings.insert(id, hidden_part(BrokerSettings::of(file.all())));
     facts.brokers.dynamic_protocol_maps.extend(dynamic.get(PROTOCOL_MAP).map(|map| (id, map.clone())));
     // The file need not have the id.

@@ -34,35 +34,43 @@ pub(crate) struct BrokerMachine {
     pub(crate) jaas: Sections,
 }
 
-/// The command line of a broker.
+/// A broker in the output of `ps`.
 #[derive(Debug, PartialEq, Eq)]
 struct BrokerProcess<'a> {
     pid: u32,
     config: &'a str,
-    jaas: Option<&'a str>,
-    overrides: Vec<(&'a str, &'a str)>,
 }
 
 /// The brokers in the output of `ps`, which has the id and the arguments of a process on each line.
 fn find_brokers(processes: &str) -> Vec<BrokerProcess<'_>> {
     let broker = |line| {
-        let words: Vec<_> = str::split_whitespace(line).collect();
-        let (java, own) = words.split_at(words.iter().position(|word| *word == MAIN_CLASS)?);
-        let overrides =
-            own.windows(2).filter(|pair| pair[0] == "--override").filter_map(|pair| pair[1].split_once('='));
-        Some(BrokerProcess {
-            pid: java.first().filter(|_| java.get(1).is_some_and(|program| program.ends_with("java")))?.parse().ok()?,
-            config: own.get(1)?,
-            // With a second sign Java reads only that file. It reads the last such option.
-            jaas: java
-                .iter()
-                .rev()
-                .find_map(|word| word.strip_prefix(JAAS_OPTION))
-                .map(|it| it.trim_start_matches('=').trim_start_matches("file:")),
-            overrides: overrides.collect(),
-        })
+        let mut words = str::split_whitespace(line);
+        let pid = words.next()?.parse().ok()?;
+        words.next().filter(|program| program.ends_with("java"))?;
+        Some(BrokerProcess { pid, config: words.skip_while(|word| *word != MAIN_CLASS).nth(1)? })
     };
     processes.lines().filter_map(broker).collect()
+}
+
+/// What a broker's command line adds to its file.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct BrokerOptions<'a> {
+    jaas: Option<&'a str>,
+    overrides: Vec<(&'a str, &'a str)>,
+}
+
+/// Reads `/proc/PID/cmdline`, in which values keep their spaces. Returns `None` if it has an argument that might set something unseen.
+fn parse_command_line(text: &str) -> Option<BrokerOptions<'_>> {
+    let words: Vec<_> = text.split_terminator('\0').collect();
+    let (java, own) = words.split_at(words.iter().position(|word| *word == MAIN_CLASS)?);
+    let (mut arguments, mut overrides) = (own.iter().copied().skip(2), Vec::new());
+    while let Some(argument) = arguments.next() {
+        let setting = if argument == "--override" { arguments.next() } else { argument.strip_prefix("--override=") }?;
+        overrides.push(setting.split_once('=').unwrap_or((setting, "")));
+    }
+    // With a second sign Java reads only that file. It reads the last such option.
+    let jaas = java.iter().rev().find_map(|word| word.strip_prefix(JAAS_OPTION));
+    Some(BrokerOptions { jaas: jaas.map(|it| it.trim_start_matches('=').trim_start_matches("file:")), overrides })
 }
 
 impl BrokerMachine {
@@ -100,16 +108,24 @@ impl BrokerMachine {
                     .next("name one of these files in --broker-config"));
             }
         };
+        let mut command_line = None;
         if let Some(BrokerProcess { pid, .. }) = process {
+            let bytes = machine.read_file(&format!("/proc/{pid}/cmdline")).await?;
+            command_line = Some(String::from_utf8_lossy(&bytes).into_owned());
             let directory = machine.run(&format!("readlink /proc/{pid}/cwd"), "").await;
             machine.working_directory = directory.ok().map(|it| String::from_utf8_lossy(&it).trim().to_owned());
         }
         machine.config_path = machine.locate(path)?;
         let file = Properties::from_latin1(&machine.read_file(path).await?)
             .map_err(|error| machine.unusable(path, &error.to_string()))?;
-        let overrides = process.iter().flat_map(|it| &it.overrides);
-        machine.config = overrides.fold(file, |file, (key, value)| file.with(key, value)).into();
-        if let Some(path) = process.and_then(|it| it.jaas) {
+        let options = command_line
+            .as_deref()
+            .map_or_else(|| Some(BrokerOptions::default()), parse_command_line)
+            .ok_or_else(|| {
+                machine.unusable("the broker's command line", "after its file it has more than `--override KEY=VALUE`")
+            })?;
+        machine.config = options.overrides.iter().fold(file, |file, (key, value)| file.with(key, value)).into();
+        if let Some(path) = options.jaas {
             let text = machine.read_file(path).await?;
             machine.jaas =
                 jaas::parse_file(&String::from_utf8_lossy(&text)).map_err(|why| machine.unusable(path, &why))?;
@@ -212,17 +228,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broker_is_found_by_its_class_with_its_files_and_overrides() {
+    fn a_broker_is_found_by_its_class() {
         let processes = "  1 /sbin/init\n 20 grep kafka.Kafka server.properties\n 30 java -cp a.jar kafka.admin.ConfigCommand\n\
-            400 /usr/bin/java -Djava.security.auth.login.config=/old -Djava.security.auth.login.config==/etc/jaas.conf -cp a.jar \
-            kafka.Kafka config/server.properties --override broker.rack=r=1\n";
-        let expected = BrokerProcess {
-            pid: 400,
-            config: "config/server.properties",
-            jaas: Some("/etc/jaas.conf"),
-            overrides: vec![("broker.rack", "r=1")],
-        };
-        assert_eq!(find_brokers(processes), [expected]);
+            400 /usr/bin/java -cp a.jar kafka.Kafka config/server.properties --override a=b\n";
+        assert_eq!(find_brokers(processes), [BrokerProcess { pid: 400, config: "config/server.properties" }]);
+    }
+
+    #[test]
+    fn every_override_is_read_or_the_command_line_is_refused() {
+        for (arguments, overrides) in [
+            ("", Some(vec![])),
+            ("--override|a=r=1|--override=b=false|", Some(vec![("a", "r=1"), ("b", "false")])),
+            (
+                "--override|super.users=User:CN=Kafka Admin|--override|c|",
+                Some(vec![("super.users", "User:CN=Kafka Admin"), ("c", "")]),
+            ),
+            // Kafka takes this abbreviation.
+            ("--over|a=1|", None),
+        ] {
+            let line =
+                format!("java|{JAAS_OPTION}/old|{JAAS_OPTION}=/jaas|kafka.Kafka|file|{arguments}").replace('|', "\0");
+            assert_eq!(
+                parse_command_line(&line),
+                overrides.map(|overrides| BrokerOptions { jaas: Some("/jaas"), overrides })
+            );
+        }
     }
 
     #[test]

@@ -16,9 +16,8 @@ pub(super) const SECRETS: &str = "{secrets}/";
 
 pub(super) const QUORUM_AUTHORITY: &str = "quorum-ca.pem";
 
-/// The controllers' own listener. It is not called CONTROLLER, because brokers may have one of that name. Its settings begin with [`OWN_PREFIX`].
-const OWN_LISTENER: &str = "KRAFT_CONTROLLER";
-pub(super) const OWN_PREFIX: &str = "listener.name.kraft_controller.";
+/// Follows the host in the name of a keystore for listeners at which brokers have another certificate than between each other.
+pub(super) const FURTHER_KEYSTORE: &str = "-keystore";
 
 /// A controller's key and certificate for the other controllers.
 pub(super) fn quorum_keystore(host: &str) -> String {
@@ -41,6 +40,7 @@ impl MigrationFile {
         directory: &str,
     ) -> ControllerFile {
         let Self { controllers, brokers, .. } = self;
+        let own = &controllers.listener;
         let at = |port: u16| {
             controllers.members().map(|(id, host)| format!("{id}@{host}:{port}")).collect::<Vec<_>>().join(",")
         };
@@ -50,11 +50,11 @@ impl MigrationFile {
             .with(keys::NODE_ID, id)
             .with(keys::LOG_DIRS, controllers.data_dir(id))
             .with("zookeeper.connect", &self.zookeeper)
-            .with(keys::LISTENER_NAMES, OWN_LISTENER)
-            .with(keys::LISTENERS, format!("{OWN_LISTENER}://{host}:{}", controllers.port(Port::Own)))
+            .with(keys::LISTENER_NAMES, own)
+            .with(keys::LISTENERS, format!("{own}://{host}:{}", controllers.port(Port::Own)))
             .with(keys::VOTERS, at(controllers.port(Port::Own)))
             .with(keys::INTER_BROKER_LISTENER, &brokers.inter_broker_listener)
-            .with(PROTOCOL_MAP, format!("{OWN_LISTENER}:{}{}", controllers.protocol, protocols.collect::<String>()))
+            .with(PROTOCOL_MAP, format!("{own}:{}{}", controllers.protocol, protocols.collect::<String>()))
             .with(keys::METRICS_LISTENER, format!("{host}:{}", controllers.port(Port::Metrics)))
             .with(keys::PEER_VOTERS, at(controllers.port(Port::Peers)));
         self.relays().for_each(|(listener, port)| placed.set(&keys::relay(listener), at(port)));
@@ -83,7 +83,7 @@ impl MigrationFile {
             let reach = self.reach.replace("{host}", host);
             let pack = shell_command!("tar -c -C {} --owner zk2kraft --group zk2kraft .", rendered.join(host));
             [
-                format!("{pack} | {reach} tar -x -C {}", self.controllers.directory),
+                format!("{pack} | {reach} tar -x --no-overwrite-dir -C {}", self.controllers.directory),
                 format!("{reach} systemctl enable --now zk2kraft@{id}"),
             ]
         };

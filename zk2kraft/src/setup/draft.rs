@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use broker_service::Secret;
 use broker_service::channel::keys::{
     AUTHORIZER, CLIENT_AUTH, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS, PRINCIPAL_RULES, SET_ACL,
+    VERIFY_HOST,
 };
 use broker_service::channel::{BrokerSettings, Followable, OAUTHBEARER, key_at};
 use broker_service::kerberos::GSSAPI;
@@ -19,7 +20,7 @@ use kafka_config::jaas::{self, LoginModule, Sections};
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol, is_secret};
 use metadata_core::metadata_version::MetadataVersion;
 
-use super::controller_file::{OWN_PREFIX, SECRETS};
+use super::controller_file::{FURTHER_KEYSTORE, SECRETS};
 
 const SUPER_USERS: &str = "super.users";
 
@@ -91,11 +92,13 @@ impl<'a> Draft<'a> {
     /// The controllers' own listener is as secure as the one between brokers. It has a login if anything depends on who calls.
     pub(crate) fn own_protocol(&self) -> SecurityProtocol {
         let between = self.inter_broker_listener();
-        let SecurityProtocol { tls, sasl } = self.protocol_of(&between);
-        SecurityProtocol {
-            tls,
-            sasl: sasl || self.known.has_mtls_at(&between) || self.broker.get(AUTHORIZER).is_some(),
-        }
+        let tls = self.protocol_of(&between).tls;
+        SecurityProtocol { tls, sasl: self.has_login(&between) || self.broker.get(AUTHORIZER).is_some() }
+    }
+
+    /// The key of a setting for the controllers' own listener.
+    fn own_key(&self, setting: &str) -> String {
+        key_at(self.broker.controllers_listener(), setting)
     }
 
     fn at(&self, listener: &str, key: &str) -> Option<&'a str> {
@@ -125,10 +128,14 @@ impl<'a> Draft<'a> {
                 || [SET_ACL, "zookeeper.session.timeout.ms", "zookeeper.ssl.client.enable"].contains(&key)
         };
         self.broker.all().filter(|(key, _)| is_copied(key)).for_each(|(key, _)| self.copy(key));
-        if let Some(login) = self.jaas.get("Client").and_then(|modules| modules.first()) {
-            // The operator supplies the file if the brokers have a keytab in place of a password.
+        let login = self.jaas.get("Client").and_then(|modules| modules.first());
+        if login.is_some()
+            || (self.known.secures_znodes() && self.broker.get("zookeeper.ssl.keystore.location").is_none())
+        {
+            // The operator supplies the file if the brokers have a keytab in place of a password, or their JAAS file is not known.
             self.settings.set("zookeeper.auth.sasl.file", secret_file("zookeeper-login"));
-            if let (Some(user), Some(password)) = (login.options.get("username"), login.options.get("password")) {
+            let option = |name: &str| login?.options.get(name);
+            if let (Some(user), Some(password)) = (option("username"), option("password")) {
                 self.files.insert(
                     "zookeeper-login".into(),
                     Properties::new().with("username", user).with("password", password),
@@ -159,36 +166,77 @@ impl<'a> Draft<'a> {
         }
     }
 
+    fn has_login(&self, listener: &str) -> bool {
+        self.protocol_of(listener).sasl || self.known.has_mtls_at(listener)
+    }
+
     fn add_listeners(&mut self) {
         let (between, for_controller) =
             (self.inter_broker_listener(), self.broker.get("control.plane.listener.name").map(str::to_uppercase));
         let names: Vec<_> =
             self.broker.listeners().iter().filter_map(|it| Some(it.split_once("://")?.0.to_uppercase())).collect();
-        for name in names.into_iter().chain([between.clone()]).filter(|name| Some(name) != for_controller.as_ref()) {
-            if name != between && self.known.has_mtls_at(&name) {
-                self.notes.push(format!(
-                    "clients at {name} authenticate with certificates, which a controller can't pass on: they can't create or delete topics \
-                     from the takeover until the first broker is restarted"
-                ));
+        let has_any_login = names.iter().any(|name| self.has_login(name));
+        self.listeners.insert(between.clone(), self.protocol_of(&between));
+        for name in names.into_iter().filter(|name| *name != between && Some(name) != for_controller.as_ref()) {
+            let protocol = self.protocol_of(&name);
+            let why = if self.known.has_mtls_at(&name) {
+                "they authenticate with certificates, which a controller can't pass on".to_owned()
+            } else if self.known.is_on_loopback(&name) && !self.known.is_on_loopback(&between) {
+                "it is only for the broker's own machine".to_owned()
+            } else if has_any_login && !self.has_login(&name) {
+                format!(
+                    "it has no login, so the network must be what protects it. If that protects the controllers too, add \"{name}\" = \"{protocol}\" \
+                     to brokers.listeners"
+                )
             } else {
-                self.listeners.insert(name.clone(), self.protocol_of(&name));
-            }
+                self.listeners.insert(name, protocol);
+                continue;
+            };
+            self.notes.push(format!("clients at {name} can't create or delete topics from the takeover until the first broker is restarted: {why}"));
+        }
+        if self.known.has_mtls_at(&between) && self.broker.get(AUTHORIZER).is_some() {
+            self.notes.push(
+                "the brokers will know each controller by its certificate: allow those users ClusterAction, DescribeConfigs and IdempotentWrite on the cluster"
+                    .to_owned(),
+            );
         }
     }
 
     fn add_certificates(&mut self) {
-        let with_tls: Vec<_> =
+        let between = self.inter_broker_listener();
+        let mut with_tls: Vec<_> =
             self.listeners.iter().filter(|(_, it)| it.tls).map(|(name, it)| (name.clone(), it.sasl)).collect();
+        with_tls.sort_by_key(|(name, _)| *name != between);
+        let mut keystores = Vec::new();
         for (number, (name, has_sasl)) in (1..).zip(with_tls) {
-            let truststore = find_store("truststore", |key| self.at(&name, key));
-            // Whom the brokers trust has usually signed their own certificates. Otherwise their chain shows who has.
-            let signers = truststore.clone().or_else(|| find_store("keystore", |key| self.at(&name, key)));
-            self.set_store("", "keystore", "{host}.pem");
-            self.trust(keys::CLIENT_PREFIX, "brokers-ca.pem", signers);
+            let [keystore, truststore] =
+                ["keystore", "truststore"].map(|store| find_store(store, |key| self.at(&name, key)));
             let auth = match has_sasl {
                 true => self.known.certificates_beside_sasl(&name),
                 false => self.known.certificates(&name).map_or_else(|| "none".to_owned(), |(auth, _)| auth),
             };
+            if !keystores.contains(&keystore) {
+                keystores.push(keystore.clone());
+            }
+            // Whom the brokers trust has usually signed their own certificates. Otherwise their chain shows who has.
+            let signers = truststore.clone().or_else(|| keystore.clone());
+            if number == 1 {
+                self.set_store("", "keystore", "{host}.pem");
+                self.trust(keys::CLIENT_PREFIX, "brokers-ca.pem", signers.clone());
+            }
+            if name == between {
+                // Kafka's controllers will connect to each other with it.
+                self.trust(&self.own_key(""), "controllers-ca.pem", signers);
+            }
+            // Its clients may trust another authority. One that vouches for them must not vouch for a broker.
+            if let Some(index @ 1..) = keystores.iter().position(|it| *it == keystore) {
+                self.set_store(&key_at(&name, ""), "keystore", &format!("{{host}}{FURTHER_KEYSTORE}{}.pem", index + 1));
+                self.trust(
+                    keys::CLIENT_PREFIX,
+                    "brokers-ca.pem",
+                    keystore.into_iter().chain(truststore.clone().filter(|_| auth == "none")),
+                );
+            }
             if auth != "none" {
                 // No more authorities than the broker has here may vouch for a client.
                 self.trust(&key_at(&name, ""), &format!("clients-ca-{number}.pem"), truststore);
@@ -199,21 +247,21 @@ impl<'a> Draft<'a> {
                 self.set_store(keys::CLIENT_PREFIX, "keystore", "{host}.pem");
             }
         }
-        let between = self.inter_broker_listener();
-        if self.protocol_of(&between).tls {
-            // Kafka's controllers will connect to each other with it.
-            self.set_store(OWN_PREFIX, "truststore", "brokers-ca.pem");
-        }
         // Unlike for other keys, an empty value differs from a missing one.
-        const VERIFY_HOST: &str = "ssl.endpoint.identification.algorithm";
-        if let Some(value) = self
-            .broker
-            .written()
-            .at_listener(&between, VERIFY_HOST)
-            .filter(|_| self.authorities.contains_key("brokers-ca.pem"))
+        if let Some(value) = self.broker.written().at_listener(&between, VERIFY_HOST).filter(|_| !keystores.is_empty())
         {
             self.settings.set(&format!("{}{VERIFY_HOST}", keys::CLIENT_PREFIX), value.trim());
+            if self.protocol_of(&between).tls {
+                self.settings.set(&self.own_key(VERIFY_HOST), value.trim());
+            }
         }
+    }
+
+    /// Whether a broker's dynamic config replaces a truststore in the file, whose authorities may then no longer count.
+    pub(crate) fn is_truststore_replaced_by(&self, key: &str, value: &str) -> bool {
+        const LOCATION: &str = "ssl.truststore.location";
+        let in_file = self.broker.get(key).or_else(|| self.broker.get(LOCATION));
+        key.ends_with("ssl.truststore.certificates") || (key.ends_with(LOCATION) && in_file != Some(value))
     }
 
     /// The broker's login module for a mechanism at a listener, from the places in which Kafka looks (`JaasContext.loadServerContext`).
@@ -371,7 +419,7 @@ impl<'a> Draft<'a> {
         if !self.own_protocol().sasl {
             return Ok(());
         }
-        let key = format!("{OWN_PREFIX}plain.sasl.jaas.config");
+        let key = self.own_key("plain.sasl.jaas.config");
         let module = match earlier.get(&key).and_then(|text| jaas::parse(text).ok()) {
             Some(module) => module,
             None => {
@@ -388,7 +436,7 @@ impl<'a> Draft<'a> {
                 LoginModule::new(jaas::PLAIN_MODULE, options.map(|(name, value)| (name, value.as_str())))
             }
         };
-        self.settings.set(&format!("{OWN_PREFIX}{MECHANISMS}"), "PLAIN");
+        self.settings.set(&self.own_key(MECHANISMS), "PLAIN");
         self.secrets.set(&key, module.text());
         if self.settings.get(AUTHORIZER).is_some() {
             let own = module

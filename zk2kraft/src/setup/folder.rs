@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use controller::create_private_dir;
@@ -10,9 +11,10 @@ use controller::failure::Failure;
 use kafka_config::Properties;
 use kafka_config::controller_config::keys::CLIENT_PREFIX;
 use kafka_config::private_file::{PrivateFile, write_private};
+use nix::unistd::geteuid;
 
 use super::certificates::{certify_authority, certify_controller, generate_key, request_certificate};
-use super::controller_file::{QUORUM_AUTHORITY, quorum_keystore};
+use super::controller_file::{FURTHER_KEYSTORE, QUORUM_AUTHORITY, quorum_keystore};
 use super::migration_file::MigrationFile;
 
 pub(crate) const FILE_NAME: &str = "zk2kraft.toml";
@@ -33,9 +35,23 @@ pub(crate) struct MigrationFolder {
 
 impl MigrationFolder {
     /// The working directory.
+    ///
+    /// # Errors
+    /// It can't be used, or another user controls the file or the secrets in it.
     pub(crate) fn here() -> Result<Self, Failure> {
         let path = std::env::current_dir()
             .map_err(|error| Failure::failed("the working directory can't be used").because(&error))?;
+        // The file has a command that is run, often as root.
+        let sudo_user = std::env::var("SUDO_UID").ok().and_then(|it| it.parse().ok());
+        let trusted: Vec<_> = [0, geteuid().as_raw()].into_iter().chain(sudo_user).collect();
+        for name in [FILE_NAME, "secrets"] {
+            if fs::metadata(path.join(name)).is_ok_and(|it| is_controlled_by_others(it.uid(), it.mode(), &trusted)) {
+                return Err(Failure::failed(format!(
+                    "{name} in this folder belongs to another user, or any user may change it"
+                ))
+                .next(format!("if you trust it: chown -R \"$USER\" {name}; chmod -R o-w {name}")));
+            }
+        }
         Ok(Self { path })
     }
 
@@ -118,8 +134,8 @@ impl MigrationFolder {
                 self.read_or_make(&quorum_keystore(host), || certify_controller(host, &key))?;
             }
             for name in file.controller_file(member, &Properties::new(), "").needs {
-                if name == format!("{host}.pem") {
-                    self.assemble_keystore(host)?;
+                if let Some(stem) = keystore_stem(&name, host) {
+                    self.assemble_keystore(stem, host)?;
                 }
                 if !self.has_secret(&name) {
                     missing.extend([explain_missing(&name, host)]);
@@ -131,15 +147,15 @@ impl MigrationFolder {
 
     /// Joins a controller's key with the certificate that the operator's authority has issued, or else writes the request for that.
     /// An operator who has both already may supply the joined file.
-    fn assemble_keystore(&self, host: &str) -> Result<(), Failure> {
-        let (keystore, certificate) = (format!("{host}.pem"), read_if_present(&self.secret(&format!("{host}.crt")))?);
+    fn assemble_keystore(&self, stem: &str, host: &str) -> Result<(), Failure> {
+        let (keystore, certificate) = (format!("{stem}.pem"), read_if_present(&self.secret(&format!("{stem}.crt")))?);
         if certificate.is_none() && self.has_secret(&keystore) {
             return Ok(());
         }
-        let key = self.read_or_make(&format!("{host}.key"), generate_key)?;
+        let key = self.read_or_make(&format!("{stem}.key"), generate_key)?;
         match certificate {
             Some(certificate) => self.write_secret(&keystore, &format!("{key}\n{certificate}")),
-            None => self.read_or_make(&format!("{host}.csr"), || request_certificate(host, &key)).map(drop),
+            None => self.read_or_make(&format!("{stem}.csr"), || request_certificate(host, &key)).map(drop),
         }
     }
 
@@ -193,6 +209,16 @@ impl MigrationFolder {
     }
 }
 
+fn is_controlled_by_others(owner: u32, mode: u32, trusted: &[u32]) -> bool {
+    !trusted.contains(&owner) || mode & 0o002 != 0
+}
+
+/// The name without `.pem`, if it is that of a keystore of `host` whose certificate comes from the operator's authority.
+fn keystore_stem<'a>(name: &'a str, host: &str) -> Option<&'a str> {
+    let stem = name.strip_suffix(".pem")?;
+    stem.strip_prefix(host).filter(|rest| rest.is_empty() || rest.starts_with(FURTHER_KEYSTORE)).map(|_| stem)
+}
+
 fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
     Failure::failed(format!("{} can't be read", path.display())).because(error)
 }
@@ -206,15 +232,20 @@ fn read_if_present(path: &Path) -> Result<Option<String>, Failure> {
 
 /// The file that the operator has to supply so that `name` exists, and how.
 fn explain_missing(name: &str, host: &str) -> (String, String) {
-    if name == format!("{host}.pem") {
+    if let Some(stem) = keystore_stem(name, host) {
+        let which = if stem == host {
+            String::new()
+        } else {
+            format!(" at the listeners for which {FILE_NAME} names {{host}}{}.pem", &stem[host.len()..])
+        };
         let how = format!(
-            "have the authority of the brokers' certificates sign secrets/{host}.csr, for servers and clients; add its chain"
+            "have the authority of the brokers' certificates{which} sign secrets/{stem}.csr, for servers and clients; add its chain"
         );
-        return (format!("{host}.crt"), how);
+        return (format!("{stem}.crt"), how);
     }
     let how = match name {
         "zookeeper-login" => {
-            "the lines username= and password= of a user of ZooKeeper: see docs/kerberos.md".to_owned()
+            "the lines username= and password= of a user of ZooKeeper. If only an observer knows that user, as in docs/kerberos.md, name it in --zookeeper".to_owned()
         }
         "zookeeper.pem" => "the key and the certificate with which the brokers log in at ZooKeeper, as PEM".to_owned(),
         _ if name.ends_with(".keytab") => {
@@ -234,6 +265,15 @@ mod tests {
 
     use super::super::migration_file::tests::example;
     use super::*;
+
+    #[test]
+    fn only_what_the_operator_or_root_controls_is_trusted() {
+        for (owner, mode, is_refused) in
+            [(1000, 0o664, false), (0, 0o600, false), (1001, 0o644, true), (1000, 0o666, true)]
+        {
+            assert_eq!(is_controlled_by_others(owner, mode, &[0, 1000]), is_refused, "{owner}, {mode:o}");
+        }
+    }
 
     #[test]
     fn keys_are_made_once_and_each_machine_gets_only_its_own() {

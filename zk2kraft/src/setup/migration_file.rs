@@ -17,7 +17,7 @@ pub(crate) const FIRST_PORT: u16 = 9090;
 pub(crate) struct MigrationFile {
     /// The cluster's id.
     pub(crate) cluster: String,
-    /// The brokers' `zookeeper.connect`.
+    /// The controllers' `zookeeper.connect`.
     pub(crate) zookeeper: String,
     /// What runs a command as root on the machine `{host}`.
     pub(crate) reach: String,
@@ -34,7 +34,9 @@ pub(crate) struct Controllers {
     pub(crate) hosts: Vec<String>,
     pub(crate) first_id: u16,
     pub(crate) first_port: u16,
-    /// The protocol of their own listener.
+    /// The name of their own listener, which brokers must have for it too.
+    pub(crate) listener: String,
+    /// Its protocol.
     pub(crate) protocol: String,
     /// Where their files are.
     pub(crate) directory: String,
@@ -70,9 +72,23 @@ pub(crate) enum Port {
 
 impl Controllers {
     /// The usual places, and ids from `first_id` on.
-    pub(crate) fn on(hosts: Vec<String>, first_id: u16, first_port: u16, protocol: SecurityProtocol) -> Self {
+    pub(crate) fn on(
+        hosts: Vec<String>,
+        first_id: u16,
+        first_port: u16,
+        listener: &str,
+        protocol: SecurityProtocol,
+    ) -> Self {
         let (directory, data_directory) = ("/etc/zk2kraft".to_owned(), "/var/lib/zk2kraft".to_owned());
-        Self { hosts, first_id, first_port, protocol: protocol.to_string(), directory, data_directory }
+        Self {
+            hosts,
+            first_id,
+            first_port,
+            listener: listener.to_owned(),
+            protocol: protocol.to_string(),
+            directory,
+            data_directory,
+        }
     }
 
     /// Each controller's id and host.
@@ -202,6 +218,7 @@ hosts = [{}]
 first_id = {}
 # This port is for each other. The next are for metrics, for brokers on ZooKeeper, for brokers in KRaft mode, and for each listener of clients.
 first_port = {}
+listener = {}
 protocol = {}
 directory = {}
 data_directory = {}
@@ -222,6 +239,7 @@ listeners = {{ {} }}
             hosts.join(", "),
             controllers.first_id,
             controllers.first_port,
+            quoted(&controllers.listener),
             quoted(&controllers.protocol),
             quoted(&controllers.directory),
             quoted(&controllers.data_directory),
@@ -249,6 +267,7 @@ pub(super) mod tests {
                 ["a", "b", "c"].map(str::to_owned).into(),
                 3000,
                 9090,
+                "CONTROLLER",
                 SecurityProtocol::PLAINTEXT,
             ),
             brokers: Brokers {

@@ -9,8 +9,8 @@ use controller::words::counted;
 use controller::{describe_controllers, fresh_bytes, read_client_security};
 use kafka_config::controller_config::QuorumConfig;
 
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs, unusable_file};
-use crate::preflight::{Cluster, gather_from_brokers};
+use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, unusable_file};
+use crate::preflight::{Cluster, gather_from_brokers, read_dynamic_configs};
 use crate::setup::{BrokerMachine, Brokers, Controllers, Draft, FILE_NAME, FIRST_PORT, MigrationFile, MigrationFolder};
 
 /// The first of the controllers' ports if one shares its machine with a broker, which may have 9092.
@@ -40,12 +40,16 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     broker_config: Option<String>,
 
+    /// Where the controllers reach ZooKeeper, if not where the brokers do, as with an observer for Kerberos
+    #[arg(long, value_name = "HOST:PORT[,..][/chroot]")]
+    zookeeper: Option<String>,
+
     /// The brokers will get migration settings first, as in docs/migration-mode.md
     #[arg(long)]
     migration_mode: bool,
 
     /// Write a folder for each controller's machine into this one, from the existing zk2kraft.toml
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["broker", "controllers", "kafka", "broker_config", "migration_mode"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["broker", "controllers", "kafka", "broker_config", "zookeeper", "migration_mode"])]
     render: Option<PathBuf>,
 }
 
@@ -71,9 +75,15 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
     let mut draft = Draft::of(&machine.config, &machine.jaas);
     let mut file = MigrationFile {
         cluster: String::new(),
-        zookeeper: zookeeper.to_owned(),
+        zookeeper: args.zookeeper.unwrap_or_else(|| zookeeper.to_owned()),
         reach: args.reach,
-        controllers: Controllers::on(args.controllers, FIRST_ID, FIRST_PORT, draft.own_protocol()),
+        controllers: Controllers::on(
+            args.controllers,
+            FIRST_ID,
+            FIRST_PORT,
+            machine.config.controllers_listener(),
+            draft.own_protocol(),
+        ),
         brokers: Brokers {
             config: machine.config_path.clone(),
             release: release.trim_end_matches('/').to_owned(),
@@ -86,7 +96,7 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
     file.validate().map_err(|why| {
         Failure::usage(format!("no {FILE_NAME} can be written from these flags")).why(why).next("correct them")
     })?;
-    copy_authorities(&machine, &mut draft, folder).await?;
+    copy_authorities(&machine, &mut draft, folder, is_for_zookeeper).await?;
     if !machine.has_release(&file.brokers.release).await {
         draft.notes.push(format!("{host} has no release of Kafka in {release} yet"));
     }
@@ -96,7 +106,18 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
     let mut first = draft.clone();
     first.add_own_users(&earlier, fresh_digits)?;
     let missing = save(&first, &mut file, folder)?;
-    let Cluster { summary, facts } = ask_cluster(&file, &missing, folder, shell).await?;
+    let zookeeper = open_zookeeper(&file, &missing, folder, shell)?;
+    match read_dynamic_configs(&zookeeper)
+        .await?
+        .iter()
+        .find(|(key, value)| draft.is_truststore_replaced_by(key, value))
+    {
+        Some((key, _)) => draft.notes.push(format!(
+            "the truststores in the broker's file were not copied, because a broker has the dynamic config {key}"
+        )),
+        None => copy_authorities(&machine, &mut draft, folder, |name| !is_for_zookeeper(name)).await?,
+    }
+    let Cluster { summary, facts } = ask_brokers(&zookeeper, &file, folder).await?;
     draft.add_shared_settings(&facts.brokers, args.migration_mode);
     draft.add_own_users(&folder.secret_lines()?, fresh_digits)?;
     file.cluster = summary.cluster_id;
@@ -119,7 +140,12 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
         .iter()
         .map(|note| format!("note: {note}"))
         .chain(list_missing(&missing).map(|it| format!("missing: {it}")));
-    let outcome = lines.fold(outcome, Outcome::say).say("next: zk2kraft preflight");
+    let next = if missing.is_empty() {
+        "next: zk2kraft preflight"
+    } else {
+        "next: add what is missing, then run zk2kraft preflight"
+    };
+    let outcome = lines.fold(outcome, Outcome::say).say(next);
     Ok(outcome
         .field("cluster_id", &file.cluster)
         .field("brokers_asked", asked)
@@ -127,14 +153,19 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
         .field("missing", &missing))
 }
 
+fn is_for_zookeeper(name: &str) -> bool {
+    name.starts_with("zookeeper")
+}
+
 /// A file that the operator has supplied, or that was copied earlier, stays.
 async fn copy_authorities(
     machine: &BrokerMachine,
     draft: &mut Draft<'_>,
     folder: &MigrationFolder,
+    is_due: fn(&str) -> bool,
 ) -> Result<(), Failure> {
     for (name, stores) in
-        draft.authorities.iter().filter(|(name, stores)| !stores.is_empty() && !folder.has_secret(name))
+        draft.authorities.iter().filter(|(name, stores)| is_due(name) && !stores.is_empty() && !folder.has_secret(name))
     {
         match futures::future::try_join_all(stores.iter().map(|store| machine.read_certificates(store))).await {
             Ok(certificates) => folder.write_secret(name, &certificates.concat())?,
@@ -156,25 +187,33 @@ fn save(
     folder.complete_secrets(file)
 }
 
-async fn ask_cluster(
+fn open_zookeeper(
     file: &MigrationFile,
     missing: &BTreeMap<String, String>,
     folder: &MigrationFolder,
     shell: &Shell,
-) -> Result<Cluster, Failure> {
+) -> Result<ZooKeeper, Failure> {
     let for_zookeeper: BTreeMap<_, _> =
-        missing.clone().into_iter().filter(|(name, _)| name.starts_with("zookeeper")).collect();
+        missing.clone().into_iter().filter(|(name, _)| is_for_zookeeper(name)).collect();
     if !for_zookeeper.is_empty() {
         return Err(Failure::blocked("ZooKeeper can't be asked yet")
             .whys(list_missing(&for_zookeeper))
             .next("add these files, then run the same command again"));
     }
-    let path = folder.write_local_file(file, missing)?;
-    let local = ZooKeeperArgs { zookeeper_config: Some(path.clone()), ..ZooKeeperArgs::default() };
-    let (quorum, unusable): (QuorumConfig, _) = (local.quorum()?, |error| unusable_file(&path, &error));
+    ZooKeeperArgs::in_file(folder.write_local_file(file, missing)?).open(shell)
+}
+
+async fn ask_brokers(
+    zookeeper: &ZooKeeper,
+    file: &MigrationFile,
+    folder: &MigrationFolder,
+) -> Result<Cluster, Failure> {
+    let path = folder.write_local_file(file, &folder.complete_secrets(file)?)?;
+    let (quorum, unusable): (QuorumConfig, _) =
+        (ZooKeeperArgs::in_file(path.clone()).quorum()?, |error| unusable_file(&path, &error));
     let (controllers, security) =
         (describe_controllers(&quorum).map_err(unusable)?, read_client_security(&quorum).map_err(unusable)?);
-    gather_from_brokers(&local.open(shell)?, &controllers, &security).await
+    gather_from_brokers(zookeeper, &controllers, &security).await
 }
 
 /// Chooses ids and ports that no broker has.

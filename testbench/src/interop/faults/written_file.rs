@@ -64,6 +64,13 @@ pub(super) async fn run_with_tls(run: &Run) -> Result<(), Failure> {
     let render = cluster.operator.run(&["init", "--render", "machines"]).await?;
     let names_all = HOSTS.iter().all(|host| render.text.contains(&format!("secrets/{host}.csr")));
     run.check("nothing is rendered until the requests are signed", render.was_refused() && names_all, render);
+    run_shell(&run.folder, &format!("cat broker.key broker.crt > secrets/{}.pem", HOSTS[0]))?;
+    let preflight = cluster.operator.run(&["preflight"]).await?;
+    run.check(
+        "a certificate for another host is a blocker",
+        preflight.text.contains("CONTROLLER_CERTIFICATE"),
+        preflight,
+    );
     HOSTS.iter().try_for_each(|host| sign(&format!("secrets/{host}")).map(drop))?;
     cross(cluster).await
 }
@@ -125,7 +132,7 @@ fn edit_file(run: &Run, old: &str, new: &str) -> Result<String, Failure> {
     std::fs::write(&path, text.replace(old, new)).map_err(Failure::unwritten(&path)).map(|()| text)
 }
 
-/// Runs `init`, and moves the controllers' files and ports to where a test may have them.
+/// Runs `init`, adds the harness's listener, and moves the controllers' files and ports to where a test may have them.
 async fn init(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
     let run = cluster.run;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
@@ -146,6 +153,12 @@ async fn init(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
     cluster.operator.require(&[&["init"][..], &flags].concat()).await?;
     let text = edit_file(run, "first_port = 19090", &format!("first_port = {}", port()?))?;
     run.check("the file has no password", !text.contains("password"), format_args!("{} lines", text.lines().count()));
+    run.check(
+        "the listener without a login is not opened at the controllers unasked",
+        !text.contains("\"PLAINTEXT\" ="),
+        text.lines().find(|line| line.starts_with("listeners")).unwrap_or_default(),
+    );
+    edit_file(run, "listeners = {", "listeners = { \"PLAINTEXT\" = \"PLAINTEXT\",")?;
     edit_file(run, "/etc/zk2kraft", &run.folder.join("etc").display().to_string())?;
     edit_file(run, "/var/lib/zk2kraft", &run.folder.join("data").display().to_string()).map(drop)
 }
@@ -196,6 +209,12 @@ async fn cross(mut cluster: Cluster<'_>) -> Result<(), Failure> {
     });
     let _kafkas = futures::future::try_join_all(kafkas).await.map_err(failed("Kafka's controllers do not start"))?;
     check_defaults(&cluster, "under-kafkas").await?;
+
+    run.step("the features are raised, and a broker is restarted again");
+    cluster.raise_metadata_version().await?;
+    cluster.brokers[1].stop().await?;
+    let started = cluster.brokers[1].start_in_kraft_mode().await;
+    run.check("it starts", started.is_ok(), started.err().map_or_else(|| "it does".to_owned(), |it| it.to_string()));
     cluster.check_works().await
 }
 

@@ -23,6 +23,7 @@ fn shapes() -> Vec<(String, String)> {
     let kerberos = "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true keyTab=\"/k\" principal=\"mq/b1@A.COM\";";
     [
         ("num.partitions=4\nmin.insync.replicas=2\nmax.connections.per.ip.overrides=10.0.0.7:0".to_owned(), String::new()),
+        (format!("{ACLS}listeners=PLAINTEXT://:1,CONTROLLER://:2\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"), String::new()),
         (format!("{ACLS}delegation.token.secret.key=hunter2\npassword.encoder.secret=hunter2\nallow.everyone.if.no.acl.found=true"), String::new()),
         (two("IN:SASL_PLAINTEXT,OUT:SASL_PLAINTEXT", &format!("{ACLS}{scram}listener.name.in.scram-sha-512.sasl.jaas.config={SCRAM}")), String::new()),
         (
@@ -59,6 +60,7 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
         let draft = complete(&broker, &jaas, &Properties::new());
         let mut file = example();
         file.controllers.protocol = draft.own_protocol().to_string();
+        file.controllers.listener = broker.controllers_listener().into();
         file.controllers.hosts = vec!["192.0.2.1".into()];
         file.brokers.inter_broker_listener = draft.inter_broker_listener();
         file.brokers.listeners = draft.listeners.iter().map(|(name, it)| (name.clone(), it.to_string())).collect();
@@ -91,19 +93,51 @@ fn the_users_of_the_controllers_listener_are_kept_when_it_is_written_again() {
 }
 
 #[test]
-fn a_listener_accepts_no_clients_certificate_from_an_authority_that_only_another_listener_trusts() {
+fn each_listener_has_the_certificate_and_the_authorities_of_the_brokers_listener_and_no_other() {
     let text = "listeners=IN://:1,OUT://:2\ninter.broker.listener.name=IN\nlistener.security.protocol.map=IN:SSL,OUT:SASL_SSL\n\
         sasl.enabled.mechanisms=PLAIN\nssl.truststore.type=PEM\nlistener.name.in.ssl.client.auth=required\n\
-        listener.name.in.ssl.truststore.location=/in\nlistener.name.out.ssl.truststore.location=/out";
+        listener.name.in.ssl.truststore.location=/in\nlistener.name.out.ssl.truststore.location=/out\n\
+        listener.name.out.ssl.client.auth=required\nlistener.name.out.ssl.keystore.location=/outer.pem\nssl.endpoint.identification.algorithm=";
     let (broker, jaas) = (BrokerConfig::parse(text).unwrap(), Sections::new());
     let draft = Draft::of(&broker, &jaas);
     let trusted_by = |prefix: &str| {
         let file = draft.settings.get(&format!("{prefix}ssl.truststore.location")).unwrap();
         draft.authorities[file.strip_prefix(SECRETS).unwrap()].clone()
     };
-    let [inside, outside] = ["/in", "/out"].map(|path| CertificateStore::Pem(path.into()));
-    assert_eq!(trusted_by("listener.name.in."), std::slice::from_ref(&inside));
-    assert_eq!(trusted_by("zk2kraft.client."), [inside, outside]);
+    let [inside, outside, outer_chain] =
+        ["/in", "/out", "/outer.pem"].map(|path| vec![CertificateStore::Pem(path.into())]);
+    assert_eq!(
+        [trusted_by("listener.name.in."), trusted_by("listener.name.controller.")],
+        [inside.clone(), inside.clone()]
+    );
+    assert_eq!(trusted_by("listener.name.out."), outside);
+    assert_eq!(trusted_by("zk2kraft.client."), [inside, outer_chain].concat());
+    assert_eq!(draft.settings.get("listener.name.out.ssl.keystore.location"), Some("{secrets}/{host}-keystore2.pem"));
+    assert_eq!(draft.settings.get(&key_at("CONTROLLER", VERIFY_HOST)), Some(""));
+    let is_replaced = |value| draft.is_truststore_replaced_by("listener.name.in.ssl.truststore.location", value);
+    assert_eq!([is_replaced("/in"), is_replaced("/new")], [false, true]);
+}
+
+#[test]
+fn a_listener_that_only_the_network_protects_is_not_opened_at_the_controllers() {
+    for (between, other, address, is_relayed) in [
+        ("PLAINTEXT", "PLAINTEXT", "", true),
+        ("PLAINTEXT", "SASL_PLAINTEXT", "b1", true),
+        ("SASL_PLAINTEXT", "PLAINTEXT", "", false),
+        ("PLAINTEXT", "PLAINTEXT", "localhost", false),
+        ("SASL_PLAINTEXT", "SASL_PLAINTEXT", "[::1]", false),
+    ] {
+        let text = format!(
+            "listeners=IN://:1,OUT://{address}:2\ninter.broker.listener.name=IN\nlistener.security.protocol.map=IN:{between},OUT:{other}"
+        );
+        let (broker, jaas) = (BrokerConfig::parse(&text).unwrap(), Sections::new());
+        let draft = Draft::of(&broker, &jaas);
+        assert_eq!(
+            (draft.listeners.contains_key("OUT"), draft.notes.concat().contains("clients at OUT")),
+            (is_relayed, !is_relayed),
+            "{text}"
+        );
+    }
 }
 
 #[test]
