@@ -6,6 +6,7 @@
 //! the way out of it leads forward.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -31,8 +32,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// How long an answer counts. Without a restart only a broker's dynamic configs change.
 const ANSWER_VALID_FOR: Duration = Duration::from_secs(60);
 
-/// The pause after a failure is longer, because repeated logins with wrong credentials may lock an account.
-const FAILURE_VALID_FOR: Duration = Duration::from_secs(300);
+/// The pause after a failure is short at first, because a broker registers before it listens. It doubles, because repeated logins with
+/// wrong credentials may lock an account.
+const PAUSE_AFTER_FAILURE: RangeInclusive<Duration> = Duration::from_secs(5)..=Duration::from_secs(300);
 
 /// The findings about the settings that controllers share with the brokers.
 const DIFFERENCES: [Code; 4] =
@@ -50,6 +52,15 @@ struct CachedAnswer {
     incarnation_id: IncarnationId,
     expires: Instant,
     answer: Answer,
+    /// How many questions in a row this process has not answered.
+    failures: u32,
+}
+
+fn valid_for(failures: u32) -> Duration {
+    let (first, longest) = PAUSE_AFTER_FAILURE.into_inner();
+    failures
+        .checked_sub(1)
+        .map_or(ANSWER_VALID_FOR, |before| first.saturating_mul(2_u32.saturating_pow(before)).min(longest))
 }
 
 /// Compares this controller's settings with those of the running brokers.
@@ -88,7 +99,8 @@ impl SettingsCheck {
 
     /// Asks the brokers for a controller that starts after the takeover, before it can become the leader.
     pub(crate) async fn add_answers_at_start(&self, facts: &mut Facts, image: &MetadataImage) {
-        let asked = running_brokers(image).map(|(id, broker)| timeout(ANSWERED_AT_START_WITHIN, self.ask(id, broker)));
+        let asked =
+            running_brokers(image).map(|(id, broker)| timeout(ANSWERED_AT_START_WITHIN, self.ask(id, broker, 0)));
         join_all(asked)
             .await
             .into_iter()
@@ -132,12 +144,12 @@ impl SettingsCheck {
     async fn compare(&self, image: &MetadataImage, ask_all: bool) -> Vec<Finding> {
         let running: BTreeMap<NodeId, _> = running_brokers(image).collect();
         let mut answers = self.answers.lock().await;
-        answers.retain(|id, cached| {
-            let is_same_process = running.get(id).is_some_and(|broker| broker.incarnation_id == cached.incarnation_id);
-            is_same_process && !ask_all && cached.expires > Instant::now()
-        });
-        let due = running.iter().filter(|(id, _)| !answers.contains_key(id));
-        let fresh = join_all(due.map(|(id, broker)| self.ask(*id, broker))).await;
+        answers
+            .retain(|id, cached| running.get(id).is_some_and(|broker| broker.incarnation_id == cached.incarnation_id));
+        let due =
+            running.iter().filter(|(id, _)| ask_all || answers.get(id).is_none_or(|it| it.expires <= Instant::now()));
+        let fresh =
+            join_all(due.map(|(id, broker)| self.ask(*id, broker, answers.get(id).map_or(0, |it| it.failures)))).await;
         answers.extend(fresh);
         let mut facts = self.facts_for_takeover();
         // The copy of a broker's file may be outdated days later.
@@ -154,13 +166,14 @@ impl SettingsCheck {
         found
     }
 
-    async fn ask(&self, id: NodeId, broker: &BrokerRegistration) -> (NodeId, CachedAnswer) {
+    async fn ask(&self, id: NodeId, broker: &BrokerRegistration, failures: u32) -> (NodeId, CachedAnswer) {
         let answer = match broker.endpoints.get(&self.inter_broker_listener) {
             Some(endpoint) => describe_broker_at(endpoint, id, &self.security).await.flatten(),
             None => Err(format!("it has no listener {}", self.inter_broker_listener)),
         };
-        let expires = Instant::now() + if answer.is_ok() { ANSWER_VALID_FOR } else { FAILURE_VALID_FOR };
-        (id, CachedAnswer { incarnation_id: broker.incarnation_id, expires, answer })
+        let failures = if answer.is_ok() { 0 } else { failures.saturating_add(1) };
+        let expires = Instant::now() + valid_for(failures);
+        (id, CachedAnswer { incarnation_id: broker.incarnation_id, expires, answer, failures })
     }
 }
 
@@ -264,6 +277,11 @@ mod tests {
 
     use super::*;
     use crate::roll::testkit::{broker, image};
+
+    #[test]
+    fn a_broker_that_did_not_listen_yet_is_soon_asked_again_and_one_that_keeps_failing_seldom() {
+        assert_eq!([0, 1, 2, 6, 7, u32::MAX].map(|failures| valid_for(failures).as_secs()), [60, 5, 10, 160, 300, 300]);
+    }
 
     #[test]
     fn settings_are_not_taken_for_equal_if_every_broker_is_down() {

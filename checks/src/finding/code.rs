@@ -148,6 +148,9 @@ codes! {
     ControllerCertificate = "CONTROLLER_CERTIFICATE", Blocker,
         "the certificate at the controllers' listener does not name the controller's host, so Kafka's controllers would \
          refuse each other after the hand-over";
+    AnonymousSuperUser = "ANONYMOUS_SUPER_USER", Blocker,
+        "the controllers have `User:ANONYMOUS` among their `super.users`, the brokers don't, and the \
+         controllers stand in for a listener without a login";
     RelayExposed = "RELAY_EXPOSED", Blocker,
         "brokers bind a listener to the loopback interface, and the controllers would serve it to other machines";
     BrokersUnserved = "BROKERS_UNSERVED", Blocker,

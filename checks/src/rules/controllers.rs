@@ -1,5 +1,6 @@
 //! Rules for the controllers' own file.
 
+use broker_service::Principal;
 use broker_service::channel::keys::VERIFY_HOST;
 use broker_service::channel::{BrokerSettings, is_loopback, key_at};
 use kafka_config::controller_config::keys;
@@ -157,6 +158,10 @@ pub(super) fn missing_super_user(Facts { controllers, .. }: &Facts) -> Vec<Findi
             ),
             match has_login(controllers, own) {
                 true => format!("add {principal} to super.users in the controllers' file"),
+                // That would make a super user of every client at a relay.
+                false if controllers.procedure == Procedure::OneRestart => {
+                    "have brokers and controllers log in there, as `zk2kraft init` arranges it".to_owned()
+                }
                 false => format!(
                     "have brokers and controllers log in there, as in docs/crossing.md; or, if no other machine can reach that port, \
                      add {principal} to super.users in the controllers' file"
@@ -166,6 +171,21 @@ pub(super) fn missing_super_user(Facts { controllers, .. }: &Facts) -> Vec<Findi
         _ => return Vec::new(),
     };
     vec![Finding::new(Code::ControllerNotSuperUser, listener(own), cause, remedy)]
+}
+
+/// The super users count at the relays too.
+pub(super) fn anonymous_super_user(Facts { controllers, .. }: &Facts) -> Vec<Finding> {
+    let anonymous = Principal::anonymous();
+    let is_ours = controllers.authorizer.as_ref().is_some_and(|it| it.super_users.contains(&anonymous));
+    let is_theirs =
+        controllers.broker_file.summary().get("super.users").is_some_and(|it| it.contains(&anonymous.to_string()));
+    let is_added = is_ours && controllers.broker_file.has_hidden() && !is_theirs;
+    let cause = format!(
+        "every client there would be a super user, because the controllers have {anonymous} among theirs, and the brokers don't"
+    );
+    let remedy = "remove it from super.users in the controllers' file, and have brokers log in at the controllers, as `zk2kraft init` arranges it";
+    let open = controllers.relays.keys().filter(|name| is_added && !has_login(controllers, name));
+    open.map(|name| Finding::new(Code::AnonymousSuperUser, listener(name), &cause, remedy)).collect()
 }
 
 /// A controller that does not lead gets its first ticket at a failover, when it is too late to find that out.
@@ -203,7 +223,6 @@ pub(super) fn unchecked_files(facts: &Facts) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use broker_service::Principal;
     use broker_service::decide::authorize::Authorizer;
 
     use super::*;
@@ -281,6 +300,24 @@ mod tests {
             let controllers = ControllerFacts { principal: Some(principal), authorizer, ..ControllerFacts::default() };
             let facts = Facts { controllers, ..Facts::default() };
             assert_eq!(missing_super_user(&facts).len(), usize::from(is_refused), "{:?}", facts.controllers);
+        }
+    }
+
+    #[test]
+    fn clients_without_a_login_are_super_users_at_a_relay_only_if_they_are_at_the_brokers() {
+        for (theirs, protocol, is_refused) in [
+            ("User:admin", "PLAINTEXT", true),
+            ("User:admin", "SASL_PLAINTEXT", false),
+            ("User:admin;User:ANONYMOUS", "PLAINTEXT", false),
+        ] {
+            let controllers = ControllerFacts {
+                authorizer: Some(Authorizer { super_users: [Principal::anonymous()].into(), ..Authorizer::default() }),
+                broker_file: BrokerSettings::of([("authorizer.class.name", "a.B"), ("super.users", theirs)]).cluster,
+                relays: [("IN".into(), protocol.parse().unwrap())].into(),
+                ..ControllerFacts::default()
+            };
+            let found = anonymous_super_user(&Facts { controllers, ..Facts::default() });
+            assert_eq!(found.len(), usize::from(is_refused), "{theirs}, {protocol}");
         }
     }
 

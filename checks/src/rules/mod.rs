@@ -47,6 +47,7 @@ const RULES: &[(Rule, &[Stage])] = {
         (controllers::uncertified_host, &[FirstStart, HandOver]),
         (controllers::missing_authorizer, &[Start]),
         (controllers::missing_super_user, &[FirstStart, HandOver]),
+        (controllers::anonymous_super_user, &[FirstStart]),
         (controllers::refused_keytabs, &[FirstStart]),
         (controllers::missing_files, &[]),
         (controllers::unchecked_files, &[]),

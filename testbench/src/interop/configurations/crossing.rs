@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use broker_service::channel::BrokerSettings;
+use broker_service::channel::key_at;
 use controller::failure::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol};
@@ -77,10 +78,19 @@ struct Changed {
 /// How many topics each release's tools create and list: each time Kafka's client chooses a server.
 const CLIENTS: usize = 3;
 
+/// The settings for the certificates in this folder. Brokers that don't ask for a certificate get none.
+fn tls_of_client(folder: &Path) -> Properties {
+    Properties::new()
+        .with("ssl.truststore.type", "PEM")
+        .with("ssl.truststore.location", folder.join("ca.pem").display())
+        .with("ssl.keystore.type", "PEM")
+        .with("ssl.keystore.location", folder.join("own.pem").display())
+}
+
 /// Has Kafka's tools use the listener between brokers while our controller passes for one of them.
 async fn clients(tools: &Tools, address: &str, file: &Path) -> Result<(), Failure> {
     let client = file.with_file_name("tool.properties");
-    let settings = Properties::read(&file.with_file_name("client.properties"))?.with("security.protocol", "SSL");
+    let settings = tls_of_client(&tools.tls).with("security.protocol", "SSL");
     settings.write(&client).map_err(Failure::unwritten(&client))?;
     let client = client.display().to_string();
     let to = ["--bootstrap-server", address, "--command-config", &client];
@@ -257,12 +267,14 @@ impl Between {
     fn controllers(&self, config: &BrokerConfig, zookeeper: &str) -> Properties {
         let Self { listener, protocol } = self;
         let for_brokers = if protocol.tls { "SASL_SSL" } else { "SASL_PLAINTEXT" };
+        let name = config.controllers_listener();
         let mut controllers = Properties::new()
             .with("zookeeper.connect", zookeeper)
+            .with(keys::LISTENER_NAMES, name)
             .with(keys::INTER_BROKER_LISTENER, listener)
-            .with("listener.security.protocol.map", format!("{listener}:{protocol},CONTROLLER:{for_brokers}"))
-            .with("listener.name.controller.sasl.enabled.mechanisms", "PLAIN")
-            .with("listener.name.controller.plain.sasl.jaas.config", USERS);
+            .with("listener.security.protocol.map", format!("{listener}:{protocol},{name}:{for_brokers}"))
+            .with(&key_at(name, "sasl.enabled.mechanisms"), "PLAIN")
+            .with(&key_at(name, "plain.sasl.jaas.config"), USERS);
         let own = format!("listener.name.{}.ssl.client.auth", listener.to_lowercase());
         for key in SHARED.into_iter().chain([own.as_str()]) {
             if let Some(value) = config.get(key) {
@@ -279,11 +291,7 @@ impl Between {
     fn add_credentials(&self, controllers: &mut Properties, config: &BrokerConfig, tls: &Path) {
         let mut client = Properties::new();
         if self.protocol.tls {
-            client.set("ssl.truststore.type", "PEM");
-            client.set("ssl.truststore.location", tls.join("ca.pem").display());
-            // Brokers that don't ask for a certificate get none.
-            client.set("ssl.keystore.type", "PEM");
-            client.set("ssl.keystore.location", tls.join("own.pem").display());
+            client = tls_of_client(tls);
             client.iter().for_each(|(key, value)| controllers.set(key, value));
         }
         if self.protocol.sasl {
@@ -304,7 +312,14 @@ impl Controller {
         let log = File::create(&said).map_err(Failure::unwritten(&said))?;
         let settings = Properties::new()
             .with(keys::NODE_ID, CONTROLLER)
-            .with(keys::LISTENERS, format!("CONTROLLER://localhost:{}", port()?))
+            .with(
+                keys::LISTENERS,
+                format!(
+                    "{}://localhost:{}",
+                    Properties::read(config)?.get(keys::LISTENER_NAMES).unwrap_or_default(),
+                    port()?
+                ),
+            )
             .with(&keys::relay(between_brokers), format!("{CONTROLLER}@localhost:{}", port()?));
         let mut command = controller_command(config, &settings, &data_dir)?;
         let child = command.stdout(Stdio::null()).stderr(log).spawn();
@@ -344,7 +359,8 @@ impl Controller {
     /// Has `next` refuse the file for this reason, and returns what it printed.
     async fn refused(&self, asked: &Asked<'_>, tools: &Tools, reason: &str) -> Result<Value, Failure> {
         let (status, object) = output(self.next(asked, &tools.old)?).await?;
-        if status.code() == Some(1) && object["error"].as_str().is_some_and(|error| error.contains(reason)) {
+        if matches!(status.code(), Some(1 | 3)) && object["error"].as_str().is_some_and(|error| error.contains(reason))
+        {
             return Ok(object);
         }
         Err(Failure::failed(format!("`next` should have refused the file: {reason}")).why(object.to_string()))

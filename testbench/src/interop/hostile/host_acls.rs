@@ -18,6 +18,7 @@ use crate::kafka::acl::{ALL, ALLOW, CLUSTER, LITERAL, TOPIC};
 
 const ADMITTED: Ipv4Addr = Ipv4Addr::LOCALHOST;
 const STRANGER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 9);
+const OWN_LOGIN: &str = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="own" password="secret" user_own="secret";"#;
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let setup = Setup::brokers(2)
@@ -25,7 +26,10 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         .setting("allow.everyone.if.no.acl.found", "true")
         .controller_setting("zk2kraft.accept.super.users", "true")
         .controller_setting("zk2kraft.accept.allow.everyone.if.no.acl.found", "true")
-        .controller_setting("listener.security.protocol.map", "CONTROLLER:PLAINTEXT");
+        .controller_setting("super.users", "User:own")
+        .controller_setting("listener.security.protocol.map", "CONTROLLER:SASL_PLAINTEXT")
+        .controller_setting("listener.name.controller.sasl.enabled.mechanisms", "PLAIN")
+        .controller_setting("listener.name.controller.plain.sasl.jaas.config", OWN_LOGIN);
     let mut cluster = Cluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     admit_one_host(&cluster).await?;
