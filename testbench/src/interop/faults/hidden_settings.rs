@@ -2,6 +2,7 @@
 //! has this setting, but not its value.
 
 use controller::failure::Failure;
+use kafka_config::controller_config::keys::BROKER_FILE;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
 
 use crate::harness::{Cluster, Run, Setup};
@@ -19,24 +20,25 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.fill_topic("payments", &[&[0]], 100).await?;
     cluster.start_controllers().await?;
     let go = cluster.operator.run(&["go"]).await?;
-    if !run.check("`go` asks for a broker's file", go.was_refused() && go.text.contains("--broker-config"), &go) {
+    if !run.check("`go` asks for a broker's file", go.was_refused() && go.text.contains(BROKER_FILE), &go) {
         return cluster.check_works().await;
     }
 
     run.step("the operator gives the controller a broker's file");
-    let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
-    cluster.start_controllers_with(&["--broker-config", &file]).await?;
+    cluster.controllers.settings.set(BROKER_FILE, cluster.brokers[0].zookeeper_mode_file().display());
+    cluster.start_controllers().await?;
     let go = cluster.operator.run(&["go"]).await?;
     let has_line = go.text.contains(&format!("{ALLOW_EVERYONE}=false"));
     run.check("`go` refuses, and prints the line to add", go.was_refused() && has_line, &go);
 
     run.step("the line is added");
     cluster.controllers.settings.set(ALLOW_EVERYONE, "false");
-    cluster.start_controllers_with(&["--broker-config", &file]).await?;
+    cluster.start_controllers().await?;
     let go = cluster.operator.run(&["go"]).await?;
     run.check("`go` succeeds", go.succeeded(), &go);
 
     run.step("the controller is restarted without the broker's file");
+    cluster.controllers.settings.remove(BROKER_FILE);
     cluster.start_controllers().await?;
     cluster.check_health().await;
     cluster.check_works().await
