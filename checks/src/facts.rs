@@ -72,12 +72,18 @@ pub struct ControllerFacts {
     pub refused_keytabs: BTreeMap<String, String>,
     /// The hosts at which brokers find them, each with its addresses. Empty if they are not known yet.
     pub hosts: BTreeMap<String, Vec<IpAddr>>,
+    /// The same for each of their relays, by the name of the brokers' listener in upper case. A host without addresses could not be resolved.
+    pub relay_hosts: BTreeMap<String, BTreeMap<String, Vec<IpAddr>>>,
+    /// The listeners, in upper case, whose relays only those can reach who reach them at the brokers, by the operator's word.
+    pub firewalled: BTreeSet<String>,
     /// The addresses at which they listen for each other without TLS, although the file does not ask for that.
     pub unprotected_peer_addresses: BTreeSet<String>,
     /// The settings in their file that brokers have too.
     pub file: BrokerSettings,
     /// The settings in the file of any one broker, which stand for the values that running brokers hide; empty without such a file.
     pub broker_file: ClusterSettings,
+    /// Whether `User:ANONYMOUS` is a super user at the brokers, by that file or because the operator has accepted `super.users` by name.
+    pub is_anonymous_super_user_at_brokers: bool,
     /// Their authorizer, if they have one.
     pub authorizer: Option<Authorizer>,
     /// Whether the file has `authorizer.class.name`, perhaps without a value.
@@ -104,6 +110,9 @@ impl Default for ControllerFacts {
             kerberos: BTreeMap::new(),
             refused_keytabs: BTreeMap::new(),
             hosts: BTreeMap::new(),
+            relay_hosts: BTreeMap::new(),
+            firewalled: BTreeSet::new(),
+            is_anonymous_super_user_at_brokers: false,
             unprotected_peer_addresses: BTreeSet::new(),
             file: BrokerSettings::default(),
             broker_file: ClusterSettings::default(),

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::Path;
 
+use broker_service::Principal;
 use broker_service::channel::{BrokerSettings, ChannelSecurity};
 use broker_service::kerberos::KerberosService;
 use broker_service::serve::{AdvertisedListener, AmongBrokers, ListenerAmongBrokers};
@@ -77,6 +78,9 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
             (None, Some((format!("the controllers' user at listener {}", quorum.listener_name), why)))
         }
     };
+    let file = BrokerSettings::of(quorum.properties.iter());
+    let broker_file = quorum.broker_file.as_deref().map(read_broker_file).transpose()?.unwrap_or_default();
+    let firewalled = quorum.properties.get(keys::FIREWALLED_LISTENERS).unwrap_or_default();
     Ok(ControllerFacts {
         ids: peers().chain(quorum.voters.iter().flat_map(|voters| &voters.0)).map(|(id, _)| *id).collect(),
         procedure: Procedure::OneRestart,
@@ -87,9 +91,13 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
         kerberos: kerberos_listeners(&quorum.properties),
         refused_keytabs: BTreeMap::new(),
         hosts: quorum.relays.get(quorum.inter_broker_listener()).map(resolve_hosts).unwrap_or_default(),
+        relay_hosts: quorum.relays.iter().map(|(name, voters)| (name.clone(), resolve_hosts(voters))).collect(),
+        firewalled: firewalled.split(',').map(|name| name.trim().to_uppercase()).collect(),
         unprotected_peer_addresses: peers().filter(|_| is_unprotected).map(|(_, address)| address.clone()).collect(),
-        file: BrokerSettings::of(quorum.properties.iter()),
-        broker_file: quorum.broker_file.as_deref().map(read_broker_file).transpose()?.unwrap_or_default(),
+        is_anonymous_super_user_at_brokers: file.cluster.accepts_super_users()
+            || broker_file.has_super_user(&Principal::anonymous().to_string()),
+        file,
+        broker_file,
         authorizer: serving.admin.authorizer,
         names_authorizer: serving.names_authorizer,
         principal,

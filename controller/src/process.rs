@@ -33,7 +33,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 use crate::assigned::Assigned;
-use crate::before::access_lists::EveryList;
+use crate::before::access_lists::AccessListCheck;
 use crate::before::claim::CheckedFirst;
 use crate::before::secret::{SecretCheck, SecretOwed, check_secret, secret_of};
 use crate::before::start::{gather_start_facts, refuse_start};
@@ -310,7 +310,7 @@ impl Controller {
         });
         let lists = brokers
             .is_some()
-            .then(|| EveryList::new(Arc::<dyn QuorumLog>::clone(&log), Arc::clone(&connector), settings.clone()));
+            .then(|| AccessListCheck::new(Arc::<dyn QuorumLog>::clone(&log), Arc::clone(&connector), settings.clone()));
         ports.zookeeper = Arc::new(CheckedFirst { inner: ports.zookeeper, secret: owed, lists });
         if let Some(interceptor) = &interceptor {
             ports = interceptor.ports(ports);

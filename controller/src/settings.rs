@@ -6,12 +6,13 @@
 //! the way out of it leads forward.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use broker_registry::{controllers_with_other_settings, watched_czxid};
-use broker_service::channel::{BrokerSettings, ChannelSecurity, SettingsRules, describe_broker, describe_broker_at};
+use broker_service::channel::{
+    BrokerSettings, ChannelSecurity, SettingsRules, describe_broker, describe_broker_at, pause_after_refusals,
+};
 use checks::{BrokerMode, Code, ControllerFacts, Facts, Finding, Severity, Stage, check, grouped};
 use futures::future::join_all;
 use kafka_config::cluster_settings::ClusterSettings;
@@ -32,9 +33,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// How long an answer counts. Without a restart only a broker's dynamic configs change.
 const ANSWER_VALID_FOR: Duration = Duration::from_secs(60);
 
-/// The pause after a failure is short at first, because a broker registers before it listens. It doubles, because repeated logins with
-/// wrong credentials may lock an account.
-const PAUSE_AFTER_FAILURE: RangeInclusive<Duration> = Duration::from_secs(5)..=Duration::from_secs(300);
+/// After this many questions in a row without an answer a broker is reported. The first may fail because it registers before it listens.
+const FAILURES_REPORTED: u32 = 3;
 
 /// The findings about the settings that controllers share with the brokers.
 const DIFFERENCES: [Code; 4] =
@@ -57,10 +57,7 @@ struct CachedAnswer {
 }
 
 fn valid_for(failures: u32) -> Duration {
-    let (first, longest) = PAUSE_AFTER_FAILURE.into_inner();
-    failures
-        .checked_sub(1)
-        .map_or(ANSWER_VALID_FOR, |before| first.saturating_mul(2_u32.saturating_pow(before)).min(longest))
+    if failures == 0 { ANSWER_VALID_FOR } else { pause_after_refusals(failures) }
 }
 
 /// Compares this controller's settings with those of the running brokers.
@@ -78,7 +75,7 @@ pub(crate) struct SettingsCheck {
 struct Comparison {
     /// In the settings that controllers share with the brokers.
     differences: Vec<Finding>,
-    /// What would have blocked the takeover.
+    /// What would have blocked the takeover, such as a broker that keeps failing to answer.
     objections: Vec<Finding>,
 }
 
@@ -156,8 +153,12 @@ impl SettingsCheck {
         facts.controllers.broker_file = ClusterSettings::default();
         facts.brokers.modes = image.cluster().brokers().map(|(id, broker)| (id, mode_of(broker))).collect();
         answers.iter().for_each(|(id, cached)| facts.brokers.add_answer(*id, cached.answer.clone().map(Ok)));
-        let (found, objections): (Vec<_>, Vec<_>) =
+        let (found, mut objections): (Vec<_>, Vec<_>) =
             check(Stage::InCharge, &facts).into_iter().partition(|it| DIFFERENCES.contains(&it.code));
+        let keeps_failing = |it: &&Finding| {
+            answers.iter().any(|(id, cached)| cached.failures >= FAILURES_REPORTED && it.subject == (*id).into())
+        };
+        objections.extend(found.iter().filter(|it| it.code == Code::BrokerNotAsked).filter(keeps_failing).cloned());
         let mut last = self.found();
         if objections != last.objections {
             sentences(&objections).iter().for_each(|sentence| tracing::warn!("{sentence}"));
@@ -281,6 +282,22 @@ mod tests {
     #[test]
     fn a_broker_that_did_not_listen_yet_is_soon_asked_again_and_one_that_keeps_failing_seldom() {
         assert_eq!([0, 1, 2, 6, 7, u32::MAX].map(|failures| valid_for(failures).as_secs()), [60, 5, 10, 160, 300, 300]);
+    }
+
+    #[tokio::test]
+    async fn a_broker_that_keeps_failing_to_answer_is_reported() {
+        let check = SettingsCheck {
+            security: ChannelSecurity::default(),
+            inter_broker_listener: "ABSENT".to_owned(),
+            own: ControllerFacts::default(),
+            answers: tokio::sync::Mutex::default(),
+            found: Mutex::default(),
+        };
+        let image = image([broker(1, false, false), ZkMigrationState::PostMigration.to_record().into()]);
+        for expected in [0, 0, 1] {
+            check.compare(&image, true).await;
+            assert_eq!(check.found().objections.len(), expected);
+        }
     }
 
     #[test]

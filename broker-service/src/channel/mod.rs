@@ -66,7 +66,11 @@ pub use self::sasl::{OAUTHBEARER, OAuthLogin, SaslCredentials, SaslMechanism, To
 pub use self::security::{BrokerFiles, ChannelSecurity, IdentityFiles};
 pub use self::settings::{BrokerSettings, KNOWN_AUTHORIZERS, is_loopback, key_at, keys};
 use self::trouble::Troubles;
+pub use self::trouble::pause_after_refusals;
 pub(crate) use self::trouble::{Pauses, Trouble};
+
+/// The newest version of InitProducerId that Kafka 3.5 supports.
+pub(crate) const INIT_PRODUCER_ID_VERSION: i16 = 4;
 
 /// The most requests that wait for one broker; an empty queue accepts any number. While a broker is busy with them,
 /// changes accumulate.

@@ -13,6 +13,7 @@ use migration::propagate::{ControllerMode, Receiver};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::INIT_PRODUCER_ID_VERSION;
 use super::TcpBrokerChannel;
 use super::connection::{connect, stop_nothing};
 use super::describe::settings_of;
@@ -202,7 +203,9 @@ async fn ask(
 async fn may_take_producer_ids(link: &mut Link, own: NodeId) -> Result<(), Trouble> {
     let request =
         InitProducerIdRequest::default().with_transactional_id(None).with_producer_id(0.into()).with_producer_epoch(-1);
-    if link.ask(&request, 4, own).await?.error_code == ResponseError::ClusterAuthorizationFailed.code() {
+    if link.ask(&request, INIT_PRODUCER_ID_VERSION, own).await?.error_code
+        == ResponseError::ClusterAuthorizationFailed.code()
+    {
         return Err(Trouble::Passing(
             "the controllers' user lacks IdempotentWrite on the cluster: allow that with kafka-acls.sh".to_owned(),
         ));
@@ -214,7 +217,9 @@ async fn may_take_producer_ids(link: &mut Link, own: NodeId) -> Result<(), Troub
 mod tests {
     use bytes::{Bytes, BytesMut};
     use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
-    use kafka_protocol::messages::{DescribeConfigsResponse, RequestHeader, ResponseHeader, StopReplicaResponse};
+    use kafka_protocol::messages::{
+        DescribeConfigsResponse, InitProducerIdResponse, RequestHeader, ResponseHeader, StopReplicaResponse,
+    };
     use kafka_protocol::protocol::{Decodable as _, Encodable as _};
     use metadata_core::image::Endpoint;
     use metadata_core::uuid::Uuid;
@@ -226,9 +231,10 @@ mod tests {
     use crate::channel::keys::PROTOCOL_VERSION;
     use crate::convert::text;
 
-    /// A broker that accepts StopReplica, and responds to DescribeConfigs like this.
+    /// A broker that accepts StopReplica, refuses InitProducerId, and responds to DescribeConfigs like this.
     async fn broker(described: DescribeConfigsResult) -> Receiver {
         const STOP_REPLICA: i16 = 5;
+        const INIT_PRODUCER_ID: i16 = 22;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         tokio::spawn(async move {
@@ -237,11 +243,15 @@ mod tests {
                 let mut bytes = vec![0; usize::try_from(length).unwrap()];
                 stream.read_exact(&mut bytes).await.unwrap();
                 let header = RequestHeader::decode(&mut Bytes::from(bytes), 1).unwrap();
-                let (mut body, stops) = (BytesMut::new(), header.request_api_key == STOP_REPLICA);
+                let (mut body, key) = (BytesMut::new(), header.request_api_key);
                 let answer = ResponseHeader::default().with_correlation_id(header.correlation_id);
-                answer.encode(&mut body, i16::from(stops)).unwrap();
-                if stops {
+                answer.encode(&mut body, i16::from([STOP_REPLICA, INIT_PRODUCER_ID].contains(&key))).unwrap();
+                if key == STOP_REPLICA {
                     StopReplicaResponse::default().encode(&mut body, header.request_api_version).unwrap();
+                } else if key == INIT_PRODUCER_ID {
+                    let refusal = InitProducerIdResponse::default()
+                        .with_error_code(ResponseError::ClusterAuthorizationFailed.code());
+                    refusal.encode(&mut body, header.request_api_version).unwrap();
                 } else {
                     let answer = DescribeConfigsResponse::default().with_results(vec![described.clone()]);
                     answer.encode(&mut body, header.request_api_version).unwrap();
@@ -283,7 +293,12 @@ mod tests {
             let setting = DescribeConfigsResourceResult::default().with_name(text(PROTOCOL_VERSION));
             DescribeConfigsResult::default().with_configs(vec![setting.with_value(Some(text(version)))])
         };
+        let mut guarded = with("3.9-IV0");
+        guarded
+            .configs
+            .push(DescribeConfigsResourceResult::default().with_name(text(AUTHORIZER)).with_value(Some(text("a.B"))));
         for (described, has_rules, why) in [
+            (guarded, true, Some("IdempotentWrite")),
             (with("3.9-IV0"), true, None),
             (with("3.9-IV0"), false, Some("no rules")),
             (with("2.8-IV1"), true, Some("2.8-IV1")),

@@ -129,6 +129,22 @@ impl BrokerSettings {
         self.certificates(listener).is_some()
     }
 
+    /// Whether the listener with this name asks clients who they are, with SASL or mTLS.
+    pub fn has_login_at(&self, listener: &str) -> bool {
+        self.protocol_of(listener).is_some_and(|it| it.sasl) || self.has_mtls_at(listener)
+    }
+
+    /// Whether a client can be `User:ANONYMOUS` at the listener with this name. It can where a certificate is only `requested`.
+    pub fn admits_anonymous_at(&self, listener: &str) -> bool {
+        !self.has_login_at(listener) || self.certificates(listener).is_some_and(|(auth, _)| auth != "required")
+    }
+
+    /// The host that the listener with this name binds; `None` if it binds all interfaces.
+    pub fn bound_host(&self, listener: &str) -> Option<&str> {
+        let (_, address) = self.listeners().find(|(name, _)| name.eq_ignore_ascii_case(listener))?;
+        Some(address.rsplit_once(':')?.0).filter(|host| !["", "0.0.0.0", "[::]"].contains(host))
+    }
+
     /// The name of each listener, as it is written, and the address that it binds.
     pub fn listeners(&self) -> impl Iterator<Item = (&str, &str)> {
         self.get(LISTENERS).unwrap_or_default().split(',').filter_map(|it| it.trim().split_once("://"))
@@ -151,9 +167,7 @@ impl BrokerSettings {
 
     /// Whether it takes a login and an ACL to send what brokers send to each other.
     pub fn protects_requests_of_brokers(&self) -> bool {
-        let listener = self.inter_broker_listener();
-        self.get(AUTHORIZER).is_some()
-            && (self.protocol_of(&listener).is_some_and(|it| it.sasl) || self.has_mtls_at(&listener))
+        self.get(AUTHORIZER).is_some() && self.has_login_at(&self.inter_broker_listener())
     }
 
     /// The security protocol of the listener with this name; `None` if it is not configured.

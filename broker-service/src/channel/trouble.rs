@@ -76,6 +76,12 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(5);
 /// The longest pause.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 
+/// How long to leave a broker alone that has refused this many requests in a row. The pause grows from 5 s to 5 min, because repeated
+/// logins with wrong credentials may lock an account.
+pub fn pause_after_refusals(count: u32) -> Duration {
+    REFUSED_PAUSE.saturating_mul(2_u32.saturating_pow(count.saturating_sub(1))).min(PAUSE_MAX)
+}
+
 /// How long to wait before the next attempt.
 #[derive(Debug, Default)]
 pub(crate) struct Pauses {
@@ -94,9 +100,8 @@ impl Pauses {
         match trouble {
             Trouble::Passing(_) => PAUSE,
             Trouble::Refused(_) => {
-                let doubled = REFUSED_PAUSE.saturating_mul(2_u32.saturating_pow(self.refusals));
                 self.refusals = self.refusals.saturating_add(1);
-                doubled.min(PAUSE_MAX)
+                pause_after_refusals(self.refusals)
             }
         }
     }

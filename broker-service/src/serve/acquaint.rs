@@ -26,6 +26,7 @@ use tokio::time::Instant;
 
 use super::admin::fresh_id;
 use super::{AmongBrokers, CurrentBrokers};
+use crate::channel::INIT_PRODUCER_ID_VERSION;
 use crate::channel::{BrokerConnection, Deliveries};
 use crate::convert::node;
 use crate::decide::elections::ClusterFitness;
@@ -50,9 +51,6 @@ const PRODUCER_IDS_AT_ONCE: usize = 100;
 /// checked.
 const TOLD_WITHIN: Duration = Duration::from_secs(5);
 const TOLD_LOOK_EVERY: Duration = Duration::from_millis(50);
-
-/// The newest version that Kafka 3.5 supports.
-const INIT_PRODUCER_ID_VERSION: i16 = 4;
 
 /// Contains the controller, and every broker from 3.1 on supports it.
 const METADATA_VERSION: i16 = 12;

@@ -260,8 +260,8 @@ mod tests {
         let none = read("").unwrap();
         assert_eq!((none.admin, none.broker_session), (AdminOptions::default(), BROKER_SESSION_DEFAULT));
         assert!(!none.names_authorizer);
-        let nobody = read("authorizer.class.name=").unwrap();
-        assert!(nobody.names_authorizer && nobody.admin.authorizer.is_none());
+        let declined = read("authorizer.class.name=").unwrap();
+        assert!(declined.names_authorizer && declined.admin.authorizer.is_none());
     }
 
     #[test]

@@ -149,10 +149,11 @@ codes! {
         "the certificate at the controllers' listener does not name the controller's host, so Kafka's controllers would \
          refuse each other after the hand-over";
     AnonymousSuperUser = "ANONYMOUS_SUPER_USER", Blocker,
-        "the controllers have `User:ANONYMOUS` among their `super.users`, the brokers don't, and the \
-         controllers stand in for a listener without a login";
+        "the controllers have `User:ANONYMOUS` among their `super.users`, no copy of a broker's file shows that the \
+         brokers have, and a listener admits clients without a login";
     RelayExposed = "RELAY_EXPOSED", Blocker,
-        "brokers bind a listener to the loopback interface, and the controllers would serve it to other machines";
+        "brokers bind a listener to the loopback interface, and the controllers would serve it to other machines. Or they bind \
+         one without a login to an address of its own, and the controllers would serve it where they serve the others";
     BrokersUnserved = "BROKERS_UNSERVED", Blocker,
         "brokers run, and the controller's file has no `listeners`, so they would be left without a controller";
     DescribeDenied = "DESCRIBE_DENIED", Blocker,
@@ -173,7 +174,7 @@ codes! {
          (docs/threat-model.md), with or without the migration. Let only brokers and controllers reach ZooKeeper";
     RelayOpen = "RELAY_OPEN", Warning,
         "the controllers stand in for a listener without a login, while others have one. Give that port the firewall \
-         that it has at the brokers";
+         that it has at the brokers, and name it in `zk2kraft.firewalled.listeners`";
     PartitionOffline = "PARTITION_OFFLINE", Warning,
         "these partitions have no leader, so clients can't read or write them. They are copied as they are";
     PartitionUnderReplicated = "PARTITION_UNDER_REPLICATED", Warning,

@@ -1,5 +1,8 @@
 //! Rules for the controllers' own file.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use broker_service::Principal;
 use broker_service::channel::keys::VERIFY_HOST;
 use broker_service::channel::{BrokerSettings, is_loopback, key_at};
@@ -89,9 +92,21 @@ fn relays_where(facts: &Facts, is_meant: impl Fn(&BrokerSettings, &str) -> bool)
         .filter(move |name| facts.brokers.known_settings().any(|(_, _, broker)| is_meant(&broker, name)))
 }
 
+/// A host that can't be resolved here may be resolved by others.
+fn is_reachable(controllers: &ControllerFacts, relay: &str) -> bool {
+    let is_local = |addresses: &Vec<IpAddr>| !addresses.is_empty() && addresses.iter().all(IpAddr::is_loopback);
+    controllers.relay_hosts.get(relay).is_none_or(|hosts| !hosts.values().all(is_local))
+}
+
+fn share_address(controllers: &ControllerFacts, one: &str, other: &str) -> bool {
+    let hosts = |relay| controllers.relay_hosts.get(relay).into_iter().flatten();
+    hosts(one).any(|(host, addresses)| {
+        hosts(other).any(|(name, more)| name == host || more.iter().any(|it| addresses.contains(it)))
+    })
+}
+
 /// A relay has the logins of the brokers' listener, but not its address.
 pub(super) fn exposed_relays(facts: &Facts) -> Vec<Finding> {
-    let is_reachable = facts.controllers.hosts.values().flatten().any(|address| !address.is_loopback());
     let finding = |name: &String| {
         let cause =
             format!("brokers open {name} only to their own machine, but the controllers would open it to the network");
@@ -101,22 +116,49 @@ pub(super) fn exposed_relays(facts: &Facts) -> Vec<Finding> {
         );
         Finding::new(Code::RelayExposed, listener(name), cause, remedy)
     };
-    relays_where(facts, |broker, name| is_reachable && broker.is_on_loopback(name)).map(finding).collect()
+    let is_exposed =
+        |broker: &BrokerSettings, name: &str| broker.is_on_loopback(name) && is_reachable(&facts.controllers, name);
+    relays_where(facts, is_exposed).map(finding).collect()
 }
 
-/// Nor has it the brokers' firewall, which we can't see.
-pub(super) fn open_relays(facts: &Facts) -> Vec<Finding> {
-    let asks_for_login = |broker: &BrokerSettings, name: &str| {
-        broker.protocol_of(name).is_some_and(|it| it.sasl) || broker.has_mtls_at(name)
+/// Brokers that bind a listener without a login to an address of its own rely on the network to keep the clients of the others out.
+pub(super) fn joined_networks(facts: &Facts) -> Vec<Finding> {
+    let controllers = &facts.controllers;
+    let is_joined = |broker: &BrokerSettings, name: &str| {
+        let Some(host) = broker.bound_host(name).filter(|_| !broker.has_login_at(name)) else { return false };
+        let mut apart =
+            controllers.relays.keys().filter(|it| broker.has_login_at(it) && broker.bound_host(it) != Some(host));
+        is_reachable(controllers, name) && apart.any(|other| share_address(controllers, name, other))
     };
+    let finding = |name: &String| {
+        let cause = format!(
+            "{name} has no login, and brokers bind it to another address than their listeners with one, but the controllers would serve \
+             them at the same address"
+        );
+        let remedy = format!(
+            "name the controllers by their addresses in the network of {name}, and give {}NAME of the other listeners their own; or, if \
+             only those can reach the controllers' ports without a login who can reach {name} at the brokers, set {}={name}",
+            keys::RELAY_PREFIX,
+            keys::FIREWALLED_LISTENERS
+        );
+        Finding::new(Code::RelayExposed, listener(name), cause, remedy)
+    };
+    relays_where(facts, is_joined).filter(|name| !controllers.firewalled.contains(*name)).map(finding).collect()
+}
+
+/// Nor has a relay the brokers' firewall, which we can't see.
+pub(super) fn open_relays(facts: &Facts) -> Vec<Finding> {
     let is_open = |broker: &BrokerSettings, name: &str| {
-        !asks_for_login(broker, name)
-            && broker.listeners().any(|(other, _)| asks_for_login(broker, &other.to_uppercase()))
+        !broker.has_login_at(name) && broker.listeners().any(|(other, _)| broker.has_login_at(&other.to_uppercase()))
     };
     let cause = "unlike other listeners it has no login, and the controllers will serve it at their own addresses";
-    let remedy = "with a firewall, let only those hosts reach that port of the controllers that can reach it at the brokers; the same goes for \
-                  the controllers' own listener if that has no login";
-    relays_where(facts, is_open).map(|name| Finding::new(Code::RelayOpen, listener(name), cause, remedy)).collect()
+    let remedy = format!(
+        "with a firewall, let only those hosts reach that port of the controllers that can reach it at the brokers; the same goes for \
+         the controllers' own listener if that has no login. Then name it in {}",
+        keys::FIREWALLED_LISTENERS
+    );
+    let open = relays_where(facts, is_open).filter(|name| !facts.controllers.firewalled.contains(*name));
+    open.map(|name| Finding::new(Code::RelayOpen, listener(name), cause, &remedy)).collect()
 }
 
 /// Our controllers don't connect to each other there, so it would only show after the hand-over.
@@ -173,19 +215,29 @@ pub(super) fn missing_super_user(Facts { controllers, .. }: &Facts) -> Vec<Findi
     vec![Finding::new(Code::ControllerNotSuperUser, listener(own), cause, remedy)]
 }
 
-/// The super users count at the relays too.
-pub(super) fn anonymous_super_user(Facts { controllers, .. }: &Facts) -> Vec<Finding> {
+/// The controllers' super users count at their relays, and for the requests that brokers forward.
+pub(super) fn anonymous_super_user(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
     let anonymous = Principal::anonymous();
     let is_ours = controllers.authorizer.as_ref().is_some_and(|it| it.super_users.contains(&anonymous));
-    let is_theirs =
-        controllers.broker_file.summary().get("super.users").is_some_and(|it| it.contains(&anonymous.to_string()));
-    let is_added = is_ours && controllers.broker_file.has_hidden() && !is_theirs;
+    if !is_ours || controllers.is_anonymous_super_user_at_brokers {
+        return Vec::new();
+    }
+    let relays = controllers.relays.iter().filter(|(name, it)| !it.sasl && controllers.file.admits_anonymous_at(name));
+    let mut open: BTreeSet<String> = relays.map(|(name, _)| name.clone()).collect();
+    for (_, _, broker) in brokers.known_settings() {
+        let names = broker.listeners().map(|(name, _)| name.to_uppercase());
+        open.extend(names.filter(|name| broker.admits_anonymous_at(name)));
+    }
     let cause = format!(
-        "every client there would be a super user, because the controllers have {anonymous} among theirs, and the brokers don't"
+        "clients without a login would be super users there, because the controllers have {anonymous} among theirs, and nothing shows \
+         that the brokers have"
     );
-    let remedy = "remove it from super.users in the controllers' file, and have brokers log in at the controllers, as `zk2kraft init` arranges it";
-    let open = controllers.relays.keys().filter(|name| is_added && !has_login(controllers, name));
-    open.map(|name| Finding::new(Code::AnonymousSuperUser, listener(name), &cause, remedy)).collect()
+    let remedy = format!(
+        "remove it from super.users in the controllers' file, and have brokers log in at the controllers, as `zk2kraft init` arranges it; \
+         or, if the brokers have it, name a copy of a broker's file in {}",
+        keys::BROKER_FILE
+    );
+    open.iter().map(|name| Finding::new(Code::AnonymousSuperUser, listener(name), &cause, &remedy)).collect()
 }
 
 /// A controller that does not lead gets its first ticket at a failover, when it is too late to find that out.
@@ -270,18 +322,47 @@ mod tests {
 
     #[test]
     fn a_relay_opens_no_door_unnoticed_that_the_network_closes_at_the_brokers() {
-        for (listeners, host, expected) in [
-            ("PLAINTEXT://:1,SSL://localhost:2", "10.0.0.1", None),
-            ("PLAINTEXT://127.0.0.1:1", "10.0.0.1", Some(Code::RelayExposed)),
-            ("PLAINTEXT://127.0.0.1:1", "127.0.0.1", None),
-            ("PLAINTEXT://:1,SASL_SSL://:2", "10.0.0.1", Some(Code::RelayOpen)),
+        use Code::{RelayExposed, RelayOpen};
+        const APART: &str = "PLAINTEXT://10.0.0.9:1,SASL_SSL://:2";
+        // The addresses of the two relays; an empty one can't be resolved.
+        for (listeners, addresses, is_firewalled, expected) in [
+            ("PLAINTEXT://:1,SSL://localhost:2", ["10.0.0.1"; 2], false, None),
+            ("PLAINTEXT://127.0.0.1:1", ["10.0.0.1"; 2], false, Some(RelayExposed)),
+            ("PLAINTEXT://127.0.0.1:1", ["10.0.0.1"; 2], true, Some(RelayExposed)),
+            ("PLAINTEXT://127.0.0.1:1", ["10.0.0.1", "127.0.0.1"], false, Some(RelayExposed)),
+            ("PLAINTEXT://127.0.0.1:1", [""; 2], false, Some(RelayExposed)),
+            ("PLAINTEXT://127.0.0.1:1", ["127.0.0.1", "10.0.0.1"], false, None),
+            ("PLAINTEXT://:1,SASL_SSL://:2", ["10.0.0.1"; 2], false, Some(RelayOpen)),
+            ("PLAINTEXT://b:1,SASL_SSL://b:2", ["10.0.0.1"; 2], false, Some(RelayOpen)),
+            (APART, ["10.0.0.1"; 2], false, Some(RelayExposed)),
+            (APART, ["10.0.0.1", "192.0.2.1"], false, Some(RelayOpen)),
+            (APART, ["10.0.0.1"; 2], true, None),
         ] {
             let mut facts = Facts::default();
-            facts.controllers.relays.insert("PLAINTEXT".into(), kafka_config::SecurityProtocol::PLAINTEXT);
-            facts.controllers.hosts.insert("c".into(), vec![host.parse().unwrap()]);
+            for (name, address) in ["PLAINTEXT", "SASL_SSL"].into_iter().zip(addresses) {
+                facts.controllers.relays.insert(name.into(), name.parse().unwrap());
+                facts
+                    .controllers
+                    .relay_hosts
+                    .insert(name.into(), [(format!("host-of-{name}"), address.parse().into_iter().collect())].into());
+            }
+            facts.controllers.firewalled.extend(is_firewalled.then(|| "PLAINTEXT".to_owned()));
             facts.brokers.settings.insert(NodeId(1), BrokerSettings::of([("listeners", listeners)]));
-            let found = [exposed_relays(&facts), open_relays(&facts)].concat();
-            assert_eq!(found.first().map(|it| it.code), expected, "{listeners}, {host}");
+            let found = [exposed_relays(&facts), joined_networks(&facts), open_relays(&facts)].concat();
+            assert_eq!(found.first().map(|it| it.code), expected, "{listeners}, {addresses:?}");
+        }
+    }
+
+    #[test]
+    fn relays_are_not_taken_for_safe_while_a_broker_was_not_asked() {
+        let mut facts = Facts::default();
+        facts.controllers.relays.insert("PLAINTEXT".into(), kafka_config::SecurityProtocol::PLAINTEXT);
+        facts.brokers.add_answer(NodeId(1), Err("no route".to_owned()));
+        for stage in [crate::Stage::Takeover, crate::Stage::InCharge] {
+            assert_eq!(
+                crate::check(stage, &facts).iter().map(|it| it.code).collect::<Vec<_>>(),
+                [Code::BrokerNotAsked]
+            );
         }
     }
 
@@ -304,20 +385,28 @@ mod tests {
     }
 
     #[test]
-    fn clients_without_a_login_are_super_users_at_a_relay_only_if_they_are_at_the_brokers() {
-        for (theirs, protocol, is_refused) in [
-            ("User:admin", "PLAINTEXT", true),
-            ("User:admin", "SASL_PLAINTEXT", false),
-            ("User:admin;User:ANONYMOUS", "PLAINTEXT", false),
+    fn clients_without_a_login_are_super_users_only_if_they_are_at_the_brokers() {
+        for (relay, auth, listeners, is_theirs, is_refused) in [
+            ("PLAINTEXT", "none", "", false, true),
+            ("PLAINTEXT", "none", "", true, false),
+            ("SASL_PLAINTEXT", "none", "SASL_PLAINTEXT://:1", false, false),
+            ("SASL_PLAINTEXT", "none", "SASL_PLAINTEXT://:1,PLAINTEXT://:2", false, true),
+            ("SSL", "required", "", false, false),
+            ("SSL", "requested", "", false, true),
         ] {
             let controllers = ControllerFacts {
                 authorizer: Some(Authorizer { super_users: [Principal::anonymous()].into(), ..Authorizer::default() }),
-                broker_file: BrokerSettings::of([("authorizer.class.name", "a.B"), ("super.users", theirs)]).cluster,
-                relays: [("IN".into(), protocol.parse().unwrap())].into(),
+                is_anonymous_super_user_at_brokers: is_theirs,
+                relays: [(relay.into(), relay.parse().unwrap())].into(),
+                file: BrokerSettings::of([("ssl.client.auth", auth)]),
                 ..ControllerFacts::default()
             };
-            let found = anonymous_super_user(&Facts { controllers, ..Facts::default() });
-            assert_eq!(found.len(), usize::from(is_refused), "{theirs}, {protocol}");
+            let mut facts = Facts { controllers, ..Facts::default() };
+            facts.brokers.settings.insert(NodeId(1), BrokerSettings::of([("listeners", listeners)]));
+            for stage in [crate::Stage::Launch, crate::Stage::Start, crate::Stage::Takeover, crate::Stage::InCharge] {
+                let is_found = crate::check(stage, &facts).iter().any(|it| it.code == Code::AnonymousSuperUser);
+                assert_eq!(is_found, is_refused, "{relay}, {auth}, {listeners}, {stage:?}");
+            }
         }
     }
 

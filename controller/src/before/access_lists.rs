@@ -9,7 +9,6 @@ use checks::{Facts, Stage, check};
 use metadata_core::error::{Error, ErrorKind, Result as StoreResult};
 use metadata_core::id::KRaftLeaderEpoch;
 use metadata_core::log::MetadataLog;
-use migration::gate::LogPhase;
 use store_zk::access_lists::AccessLists;
 use store_zk::client::ZkConnector;
 use store_zk::client::config::ZkSettings;
@@ -17,7 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::start::NOT_FIT;
+use super::start::{NOT_FIT, is_first_start};
 use crate::failure::{Failure, refuse, unread};
 
 /// How long a check waits for the lists, which is enough for a small cluster. For a larger one the caller tries again,
@@ -44,18 +43,18 @@ async fn check_lists(connector: &dyn ZkConnector, settings: &ZkSettings) -> Stor
 
 /// [`check_lists`] for a cluster that is not migrated yet. It begins when this controller begins to lead, and its
 /// result holds for that leadership.
-pub(crate) struct EveryList {
+pub(crate) struct AccessListCheck {
     log: Arc<dyn MetadataLog>,
     connector: Arc<dyn ZkConnector>,
     settings: ZkSettings,
-    reading: Mutex<Option<Reading>>,
+    reading: Mutex<Option<RunningCheck>>,
 }
 
 /// The result of the check; if it failed, the kind and text of the error.
 type Found = Result<(), (ErrorKind, String)>;
 
 /// A check in the background. It goes on while callers come and go, and is aborted when this is dropped.
-struct Reading {
+struct RunningCheck {
     epoch: KRaftLeaderEpoch,
     found: watch::Receiver<Option<Found>>,
     /// The reported failure of this check, or of the one before it in the same leadership.
@@ -65,12 +64,12 @@ struct Reading {
     _task: JoinSet<()>,
 }
 
-impl EveryList {
+impl AccessListCheck {
     pub(crate) fn new(log: Arc<dyn MetadataLog>, connector: Arc<dyn ZkConnector>, settings: ZkSettings) -> Self {
         Self { log, connector, settings, reading: Mutex::default() }
     }
 
-    fn begin(&self, epoch: KRaftLeaderEpoch, failed: Option<(ErrorKind, String)>) -> Reading {
+    fn begin(&self, epoch: KRaftLeaderEpoch, failed: Option<(ErrorKind, String)>) -> RunningCheck {
         let (connector, settings) = (Arc::clone(&self.connector), self.settings.clone());
         let (sender, found) = watch::channel(None);
         let mut task = JoinSet::new();
@@ -78,17 +77,16 @@ impl EveryList {
             let fits = check_lists(connector.as_ref(), &settings).await;
             sender.send_replace(Some(fits.map_err(|error| (error.kind(), error.to_string()))));
         });
-        Reading { epoch, found, failed, is_over: false, _task: task }
+        RunningCheck { epoch, found, failed, is_over: false, _task: task }
     }
 
-    fn reading(&self) -> MutexGuard<'_, Option<Reading>> {
+    fn reading(&self) -> MutexGuard<'_, Option<RunningCheck>> {
         self.reading.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether there is something to migrate, and nothing is copied yet.
     pub(crate) fn is_due(&self) -> bool {
-        let is_uncopied = matches!(LogPhase::of(&self.log.image()), LogPhase::Empty | LogPhase::PreMigration);
-        is_uncopied && self.settings.migration_enable != Some(false)
+        is_first_start(&self.log.image(), &self.settings)
     }
 
     /// Returns once every list has been read in this epoch and all is well. The next call repeats a failed check.
@@ -151,7 +149,7 @@ mod tests {
         let settings = ZkSettings::from_properties(&properties, &|_| Ok(String::new())).unwrap();
         let log: Arc<dyn MetadataLog> = Arc::new(MemLog::new());
         let epoch = KRaftLeaderEpoch(1);
-        let mut lists = EveryList::new(log, connector_of(&backup), settings.clone());
+        let mut lists = AccessListCheck::new(log, connector_of(&backup), settings.clone());
         let refused = lists.check(epoch).await.unwrap_err();
         let words = refused.to_string();
         assert!(refused.kind() == ErrorKind::Invalid && words.contains(&topic), "{words}");

@@ -9,14 +9,14 @@ use metadata_core::id::Position;
 use metadata_core::leadership::{AfterClaim, Expected, KraftLeadership};
 use metadata_core::store::{Capability, Claimed, MetadataStore, RecordSink, StoreWriter, Survey};
 
-use crate::before::access_lists::EveryList;
+use crate::before::access_lists::AccessListCheck;
 use crate::before::secret::SecretOwed;
 
 /// A store that is claimed only after these checks.
 pub(crate) struct CheckedFirst {
     pub(crate) inner: Arc<dyn MetadataStore>,
     pub(crate) secret: Option<SecretOwed>,
-    pub(crate) lists: Option<EveryList>,
+    pub(crate) lists: Option<AccessListCheck>,
 }
 
 impl CheckedFirst {
@@ -60,7 +60,7 @@ impl MetadataStore for CheckedFirst {
 
     async fn claim(&self, leadership: &KraftLeadership, expected: &Expected) -> StoreResult<Claimed> {
         self.check_secret().await?;
-        if self.lists.as_ref().is_some_and(EveryList::is_due) {
+        if self.lists.as_ref().is_some_and(AccessListCheck::is_due) {
             let survey = self.inner.survey(leadership, expected).await?;
             self.check_lists(leadership, &survey).await?;
         }

@@ -27,7 +27,7 @@ fn is_uncopied(image: &MetadataImage) -> bool {
 }
 
 /// Without a migration there may be no ZooKeeper at all.
-fn is_first_start(image: &MetadataImage, settings: &ZkSettings) -> bool {
+pub(super) fn is_first_start(image: &MetadataImage, settings: &ZkSettings) -> bool {
     is_uncopied(image) && settings.migration_enable != Some(false)
 }
 
@@ -245,20 +245,20 @@ mod tests {
 
     #[tokio::test]
     async fn a_guarded_cluster_is_not_served_without_a_word_on_who_judges() {
-        let nobody = FakeZooKeeper::new();
-        nobody.set_reachable(false);
+        let unreachable = FakeZooKeeper::new();
+        unreachable.set_reachable(false);
         let empty = MetadataImage::empty();
         let before = log(ZkMigrationState::PreMigration, false);
         let cases = [
             // Before the copy ZooKeeper has the entries, after it the log.
             (&empty, &zookeeper(Some(1)), true),
             (&before, &zookeeper(Some(1)), true),
-            (&log(ZkMigrationState::Migration, true), &nobody, true),
-            (&log(ZkMigrationState::PostMigration, true), &nobody, true),
+            (&log(ZkMigrationState::Migration, true), &unreachable, true),
+            (&log(ZkMigrationState::PostMigration, true), &unreachable, true),
             (&before, &zookeeper(None), false),
             (&before, &zookeeper(Some(0)), false),
             (&before, &FakeZooKeeper::new(), false),
-            (&log(ZkMigrationState::Migration, false), &nobody, false),
+            (&log(ZkMigrationState::Migration, false), &unreachable, false),
         ];
         for (at, (image, zookeeper, refused)) in cases.into_iter().enumerate() {
             let checked = {

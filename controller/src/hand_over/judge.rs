@@ -146,7 +146,7 @@ fn successor(standing: &Standing<'_>, judgement: &mut Judgement) {
     facts.controllers.own_listener = successor.listener_name().to_owned();
     facts.controllers.file = successor.settings();
     facts.controllers.principal = Some(successor.principal.clone());
-    facts.controllers.uncertified_host.clone_from(&successor.uncertified_host);
+    facts.controllers.uncertified_host = successor.find_uncertified_host();
     facts.controllers.authorizer = standing.authorizer.cloned();
     let found = check(Stage::HandOver, &facts);
     judgement

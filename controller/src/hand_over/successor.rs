@@ -29,8 +29,8 @@ pub struct Successor {
     pub(crate) accepted: Properties,
     /// The principal of Kafka's controllers at each other's listener, or why there is none.
     pub principal: Result<Principal, String>,
-    /// Its host, if its certificate does not name that.
-    pub(super) uncertified_host: Option<String>,
+    /// The file from which it is derived.
+    config: ControllerConfig,
     /// Settings that an operator has to add.
     pub missing: Vec<String>,
 }
@@ -51,7 +51,7 @@ impl Successor {
                 OwnPrincipal::Known(principal) => Ok(principal),
                 OwnPrincipal::Missing(why) | OwnPrincipal::Unreadable(why) => Err(why),
             },
-            uncertified_host: find_uncertified_host(&config.quorum, Some(config.node_id)),
+            config: config.clone(),
             missing: Vec::new(),
         };
         if settings.protocol.is_some_and(|it| it.tls) && ours.at_listener(name, "ssl.truststore.location").is_none() {
@@ -80,6 +80,11 @@ impl Successor {
     pub(super) fn voters(&self) -> BTreeSet<NodeId> {
         let voters = self.properties.get(VOTERS).and_then(|voters| voters.parse::<Voters>().ok());
         voters.unwrap_or_default().0.into_keys().collect()
+    }
+
+    /// Its host, if its certificate does not name that. The certificate is read now, because it may have been replaced since the start.
+    pub(super) fn find_uncertified_host(&self) -> Option<String> {
+        find_uncertified_host(&self.config.quorum, Some(self.config.node_id))
     }
 
     pub(super) fn listener_name(&self) -> &str {

@@ -191,6 +191,16 @@ impl ClusterSettings {
         self.entries.keys().any(|key| role_of(key) == Some(Role::Hidden))
     }
 
+    /// Whether `super.users` is known to have this principal, for example `User:admin`.
+    pub fn has_super_user(&self, principal: &str) -> bool {
+        self.summary().get(SUPER_USERS).is_some_and(|all| split_users(all).any(|it| it == principal))
+    }
+
+    /// Whether the operator has accepted `super.users` by name, so that it is not compared.
+    pub fn accepts_super_users(&self) -> bool {
+        self.accepted.contains(SUPER_USERS)
+    }
+
     /// Only the settings whose values a running broker hides, and the authorizer that they belong to.
     #[must_use]
     pub fn hidden_part(mut self) -> Self {

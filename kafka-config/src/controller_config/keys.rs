@@ -34,6 +34,8 @@ pub const PEER_KEYSTORE: &str = "zk2kraft.quorum.ssl.keystore.location";
 pub const PEER_TRUSTSTORE: &str = "zk2kraft.quorum.ssl.truststore.location";
 /// Followed by the name of one of the brokers' listeners: see [`relay`].
 pub const RELAY_PREFIX: &str = "zk2kraft.relay.";
+/// The listeners without a login whose relays the operator keeps strangers from, separated by commas.
+pub const FIREWALLED_LISTENERS: &str = "zk2kraft.firewalled.listeners";
 /// Followed by a setting of a Kafka client, with which the controllers connect to brokers.
 pub const CLIENT_PREFIX: &str = "zk2kraft.client.";
 /// Where the controller serves `/metrics` and `/health`.
@@ -48,7 +50,8 @@ pub const BROKER_FILE: &str = "zk2kraft.brokers.config";
 pub const BROKER_PROTOCOL_VERSION: &str = "zk2kraft.brokers.inter.broker.protocol.version";
 
 /// Our keys, except for those that only have a prefix in common.
-pub const OURS: [&str; 12] = [
+pub const OURS: [&str; 13] = [
+    FIREWALLED_LISTENERS,
     PEER_VOTERS,
     PEER_LISTENER,
     PEER_PROTOCOL,

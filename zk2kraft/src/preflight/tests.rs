@@ -331,7 +331,7 @@ mod on_files {
         std::fs::write(&login, "username=kafka\npassword=p\n").unwrap();
         let login = format!("zookeeper.auth.sasl.file={}\n", login.display());
         let authorizer = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer\n";
-        let lenient = format!("{authorizer}super.users=User:ANONYMOUS\n");
+        let lenient = format!("{authorizer}super.users=User:ANONYMOUS\nzk2kraft.accept.super.users=true\n");
         let users = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\n\
             listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
             username=\"c\" password=\"p\" user_c=\"p\";\n";

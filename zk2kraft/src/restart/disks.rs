@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use controller::PARTITION_DIR;
 use kafka_config::BrokerConfig;
 use metadata_core::error::Error;
+use metadata_core::foreign_text::ShellArgument as _;
 use metadata_core::id::NodeId;
 use store_kraft::log::MetaProperties;
 
@@ -74,7 +75,7 @@ pub(crate) fn leftover_metadata_logs(broker: &BrokerConfig) -> Vec<(String, Stri
     let removed = |log: &PathBuf| {
         let reason =
             format!("{} is left from an earlier attempt, so the controllers would turn the broker away", log.display());
-        (reason, format!("as the broker's user, while it {when}: rm -r {}", quoted(log)))
+        (reason, format!("as the broker's user, while it {when}: rm -r {}", log.quoted()))
     };
     logs.iter().map(removed).collect()
 }
@@ -88,18 +89,12 @@ fn has_records(log: &Path) -> bool {
 
 /// The command that makes a new directory one of the broker's. Each directory has its own id, which the broker creates.
 fn command(used: &Path, new: &Path) -> String {
-    let (used, new) = (quoted(&used.join(META_PROPERTIES)), new);
+    let (used, new) = (used.join(META_PROPERTIES).quoted(), new);
     format!(
         "as the broker's user: mkdir -p {} && grep -v directory.id {used} > {}",
-        quoted(new),
-        quoted(&new.join(META_PROPERTIES))
+        new.quoted(),
+        new.join(META_PROPERTIES).quoted()
     )
-}
-
-fn quoted(path: &Path) -> String {
-    let path = path.display().to_string();
-    let is_plain = path.chars().all(|char| char.is_ascii_alphanumeric() || "/._-".contains(char));
-    if is_plain { path } else { format!("'{}'", path.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]

@@ -93,7 +93,7 @@ impl<'a> Draft<'a> {
     pub(crate) fn own_protocol(&self) -> SecurityProtocol {
         let between = self.inter_broker_listener();
         let tls = self.protocol_of(&between).tls;
-        SecurityProtocol { tls, sasl: self.has_login(&between) || self.broker.get(AUTHORIZER).is_some() }
+        SecurityProtocol { tls, sasl: self.known.has_login_at(&between) || self.broker.get(AUTHORIZER).is_some() }
     }
 
     /// The key of a setting for the controllers' own listener.
@@ -166,16 +166,12 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn has_login(&self, listener: &str) -> bool {
-        self.protocol_of(listener).sasl || self.known.has_mtls_at(listener)
-    }
-
     fn add_listeners(&mut self) {
         let (between, for_controller) =
             (self.inter_broker_listener(), self.broker.get("control.plane.listener.name").map(str::to_uppercase));
         let names: Vec<_> =
             self.broker.listeners().iter().filter_map(|it| Some(it.split_once("://")?.0.to_uppercase())).collect();
-        let has_any_login = names.iter().any(|name| self.has_login(name));
+        let has_any_login = names.iter().any(|name| self.known.has_login_at(name));
         self.listeners.insert(between.clone(), self.protocol_of(&between));
         for name in names.into_iter().filter(|name| *name != between && Some(name) != for_controller.as_ref()) {
             let protocol = self.protocol_of(&name);
@@ -183,7 +179,7 @@ impl<'a> Draft<'a> {
                 "they authenticate with certificates, which a controller can't pass on".to_owned()
             } else if self.known.is_on_loopback(&name) && !self.known.is_on_loopback(&between) {
                 "it is only for the broker's own machine".to_owned()
-            } else if has_any_login && !self.has_login(&name) {
+            } else if has_any_login && !self.known.has_login_at(&name) {
                 format!(
                     "it has no login, so the network must be what protects it. If that protects the controllers too, add \"{name}\" = \"{protocol}\" \
                      to brokers.listeners"

@@ -231,9 +231,7 @@ fn mechanism_unknown(broker: &BrokerSettings) -> Option<Fault> {
 fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
     let between = broker.inter_broker_listener();
     // A builder can also name clients that don't log in, for example by their address, and an authorizer goes by that name.
-    let names_matter = |it: &&String| {
-        broker.get(AUTHORIZER).is_some() || broker.protocol_of(it).is_some_and(|it| it.sasl) || broker.has_mtls_at(it)
-    };
+    let names_matter = |it: &&String| broker.get(AUTHORIZER).is_some() || broker.has_login_at(it);
     [&between].into_iter().chain(controllers.relays.keys()).filter(names_matter).find_map(|listener| {
         let class = broker.at(listener, PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER)?;
         let cause = format!(

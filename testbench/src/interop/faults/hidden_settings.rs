@@ -14,6 +14,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .controller_setting("authorizer.class.name", STANDARD_AUTHORIZER)
         .setting("super.users", "User:ANONYMOUS")
+        .controller_setting("zk2kraft.accept.super.users", "true")
         .broker_setting(ALLOW_EVERYONE, "false")
         .controller_setting(ALLOW_EVERYONE, "true");
     let mut cluster = Cluster::start(run, setup).await?;

@@ -26,6 +26,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 
     run.step("the mistake is corrected");
     cluster.controllers.settings.set("super.users", "User:ANONYMOUS");
+    cluster.controllers.settings.set("zk2kraft.accept.super.users", "true");
     cluster.start_controllers().await?;
     cluster.check_works().await
 }

@@ -12,6 +12,7 @@ mod lapsed_protection;
 mod quorum_certificate;
 mod refused_requests;
 mod secured_cluster;
+mod widened_access;
 
 use std::net::Ipv4Addr;
 
@@ -38,6 +39,7 @@ pub(super) const ATTACKS: Catalog = Catalog {
         Scenario { name: "quorum-certificate", labels: &["X7"], run: |run| Box::pin(quorum_certificate::run(run)) },
         Scenario { name: "lapsed-protection", labels: &["X8"], run: |run| Box::pin(lapsed_protection::run(run)) },
         Scenario { name: "banned-host", labels: &[], run: |run| Box::pin(banned_host::run(run)) },
+        Scenario { name: "widened-access", labels: &[], run: |run| Box::pin(widened_access::run(run)) },
         Scenario { name: "false-broker", labels: &[], run: |run| Box::pin(false_broker::run(run)) },
         Scenario { name: "kerberos-relay", labels: &[], run: |run| Box::pin(kerberos_relay::run(run)) },
     ],

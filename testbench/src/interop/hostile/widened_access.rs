@@ -1,0 +1,58 @@
+//! The controllers' file would let clients do more than the brokers do. It is tried before the takeover and after it.
+
+use controller::failure::Failure;
+use kafka_config::controller_config::keys;
+use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
+
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually};
+use crate::interop::lab::port;
+
+const SUPER_USERS: &str = "super.users";
+
+/// A name that no resolver knows (RFC 2606). Nothing listens there: only `preflight` gets it.
+const UNKNOWN_HOST: &str = "controller.invalid";
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let login = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"own\" password=\"p\" user_own=\"p\";";
+    let setup = Setup::brokers(1)
+        .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
+        .controller_setting("authorizer.class.name", STANDARD_AUTHORIZER)
+        .setting("allow.everyone.if.no.acl.found", "true")
+        .controller_setting("listener.security.protocol.map", "CONTROLLER:SASL_PLAINTEXT")
+        .controller_setting("listener.name.controller.sasl.enabled.mechanisms", "PLAIN")
+        .controller_setting("listener.name.controller.plain.sasl.jaas.config", login)
+        .controller_setting("zk2kraft.accept.allow.everyone.if.no.acl.found", "true")
+        .controller_setting(SUPER_USERS, "User:own");
+    let mut cluster = Cluster::start(run, setup).await?;
+    cluster.fill_topic("orders", &[&[0]], 10).await?;
+
+    let (file, relay) = (run.folder.join("exposed.properties"), format!("3000@{UNKNOWN_HOST}:{}", port()?));
+    let exposed = cluster.controllers.settings.clone().with(&keys::relay("PLAINTEXT"), relay);
+    exposed.write(&file).map_err(Failure::unwritten(&file))?;
+    let preflight = cluster.operator.run(&["preflight", "--zookeeper-config", &file.display().to_string()]).await?;
+    let is_named = preflight.was_refused() && preflight.text.contains("RELAY_EXPOSED");
+    run.check(
+        "a listener on the loopback interface is not relayed at a host that can't be resolved",
+        is_named,
+        preflight,
+    );
+
+    check_anonymous_is_refused(&mut cluster, "before the takeover").await?;
+    cluster.take_over().await?;
+    check_anonymous_is_refused(&mut cluster, "after it").await?;
+    cluster.start_controllers().await?;
+    cluster.check_works().await
+}
+
+async fn check_anonymous_is_refused(cluster: &mut Cluster<'_>, when: &str) -> Result<(), Failure> {
+    cluster.controllers.settings.set(SUPER_USERS, "User:own;User:ANONYMOUS");
+    cluster.controllers.launch(&[])?;
+    let has_ended = eventually(REACTION_MAX, async || !cluster.controllers.exit_codes().is_empty()).await;
+    cluster.run.check(
+        &format!("a controller with a super user that needs no login does not start {when}"),
+        has_ended && cluster.controllers.has_logged("clients without a login would be super users"),
+        format_args!("exit codes: {:?}", cluster.controllers.exit_codes()),
+    );
+    cluster.controllers.settings.set(SUPER_USERS, "User:own");
+    Ok(())
+}
