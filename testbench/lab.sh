@@ -1,15 +1,14 @@
 #!/bin/bash
-# A ZooKeeper-mode cluster on thirteen machines, which are containers with systemd and sshd: broker1 to broker9 in three
-# racks, one, two and three for the controllers, and zk1 for ZooKeeper, a producer and the operator. Run it as root.
-# docs/ansible.md has what it needs.
+# A ZooKeeper-mode cluster on machines that are containers with systemd and sshd: broker1 to brokerN in three racks, c1, c2 and c3 for
+# the controllers, and zk1 for ZooKeeper, a producer and the operator. Run it as root. docs/testbench.md has what it needs.
 #
-#   lab.sh up | run COMMAND | count | down
+#   lab.sh up [plain | scram | kerberos] [BROKERS] | install PROGRAM | run COMMAND | count | down
 set -euo pipefail
 umask 022
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 target=$(realpath "${CARGO_TARGET_DIR:-target}")
 lab=$target/lab
-machines=(zk1 one two three broker{1..9})
+machines=(zk1 c1 c2 c3 broker{1..9})
 # The machines' network is not connected to that of this one.
 net=zk2kraft-lab
 subnet=192.0.2
@@ -27,12 +26,12 @@ base() {
     local root=$lab/base number=0 machine version program
     [[ -e $root/complete ]] && return
     rm -rf "$root"
-    debootstrap --variant=minbase --include=systemd-sysv,dbus,openssh-server,python3-apt,sudo bookworm "$root"
+    debootstrap --variant=minbase --include=systemd-sysv,dbus,openssh-server,sudo,procps bookworm "$root"
     # The installation of Java needs /proc.
-    unshare --mount --mount-proc="$root/proc" chroot "$root" apt-get install --yes --no-install-recommends \
-        openjdk-17-jre-headless ansible-core
+    unshare --mount --mount-proc="$root/proc" env DEBIAN_FRONTEND=noninteractive chroot "$root" apt-get install --yes \
+        --no-install-recommends openjdk-17-jre-headless ansible-core openssl krb5-kdc krb5-admin-server
+    chroot "$root" systemctl disable krb5-kdc krb5-admin-server
     echo LANG=C.UTF-8 >"$root/etc/default/locale"
-    chroot "$root" useradd --system kafka
     mkdir -p "$root"/{root/.ssh,etc/kafka}
     ssh-keygen -q -t ed25519 -N '' -f "$root/root/.ssh/id_ed25519"
     cp "$root/root/.ssh/id_ed25519.pub" "$root/root/.ssh/authorized_keys"
@@ -49,14 +48,26 @@ base() {
         mkdir -p "$root$home/bin"
         cp -r "$target/kafka-$version/lib" "$root$home/libs"
         for program in server-start:kafka.Kafka storage:kafka.tools.StorageTool topics:$tools.TopicCommand \
+            features:$tools.FeatureCommand configs:kafka.admin.ConfigCommand \
             verifiable-producer:$tools.VerifiableProducer console-consumer:$tools.consumer.ConsoleConsumer; do
             install /dev/stdin "$root$home/bin/kafka-${program%:*}.sh" <<END
 #!/bin/sh
-exec $java -Xmx384m -cp '/etc/kafka:$home/libs/*' ${program#*:} "\$@"
+exec \${JAVA_HOME:+\$JAVA_HOME/bin/}$java -Xmx384m \$KAFKA_OPTS -cp '/etc/kafka:$home/libs/*' ${program#*:} "\$@"
 END
         done
     done
     ln -s kafka_2.13-3.9.2 "$root/opt/kafka"
+    printf '%s\n' '[libdefaults]' 'default_realm = LAB' 'rdns = false' '[realms]' 'LAB = {' 'kdc = zk1' '}' >"$root/etc/krb5.conf"
+    # The company's authority and KDC: signs each request in a folder, and makes a keytab for its machine.
+    install /dev/stdin "$root/usr/local/bin/issue" <<'END'
+#!/bin/sh -e
+for request in "$1"/*.csr; do
+    name=${request%.csr} principal=kafka/$(basename "$name")
+    openssl x509 -req -in "$request" -CA /root/ca.pem -CAkey /root/ca.key -copy_extensions copy -out "$name.crt"
+    kadmin.local addprinc -randkey "$principal"
+    kadmin.local ktadd -k "$name.keytab" "$principal"
+done
+END
     cat >"$root/etc/systemd/system/kafka.service" <<END
 [Service]
 User=kafka
@@ -99,39 +110,94 @@ eventually() {
     done
 }
 
+# Prints a broker's lines for its protection, by the kind of the cluster and its machine.
+protection() {
+    local protocol mechanism login
+    case $1 in
+    plain) echo "listeners=PLAINTEXT://$2:9092"; return ;;
+    scram) protocol=SASL_PLAINTEXT mechanism=SCRAM-SHA-512 ;;
+    kerberos) protocol=SASL_SSL mechanism=GSSAPI ;;
+    esac
+    login=$(login "$1" "$2")
+    printf '%s\n' "listeners=CLIENTS://$2:9092,INTERNAL://$2:9091" "listener.security.protocol.map=CLIENTS:$protocol,INTERNAL:$protocol" \
+        inter.broker.listener.name=INTERNAL sasl.{enabled.mechanisms,mechanism.inter.broker.protocol}=$mechanism \
+        "listener.name."{clients,internal}".${mechanism,,}.sasl.jaas.config=$login" \
+        authorizer.class.name=kafka.security.authorizer.AclAuthorizer super.users=User:kafka
+    [[ $1 == scram ]] || printf '%s\n' sasl.kerberos.service.name=kafka ssl.{key,trust}store.type=PEM \
+        "ssl.keystore.location=/etc/kafka/$2.pem" ssl.truststore.location=/etc/kafka/ca.pem
+}
+
+login() {
+    case $1 in
+    scram) echo 'org.apache.kafka.common.security.scram.ScramLoginModule required username="kafka" password="kafka-secret";' ;;
+    kerberos) echo "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true" \
+        "keyTab=\"/etc/kafka/$2.keytab\" principal=\"kafka/$2@LAB\";" ;;
+    esac
+}
+
+# Gives a machine its certificate and its keytab.
+certify() {
+    run bash -e >/dev/null 2>&1 <<END
+mkdir $1 && cp ca.pem $1 && cd $1
+openssl req -newkey rsa:2048 -nodes -subj /CN=$1 -addext subjectAltName=DNS:$1 -keyout $1.key -out $1.csr
+issue . && cat $1.key $1.crt >$1.pem
+tar -c --mode 644 ca.pem $1.pem $1.keytab | ssh $1 tar -x -C /etc/kafka
+END
+}
+
 up() {
-    local number=0 machine id racks=(c a b)
-    ls "$target"/dist/*.deb "$target"/{zookeeper-3.8.4,kafka-3.9.2,kafka-4.4.0}/complete >/dev/null ||
-        { echo "run these first: cargo xtask dist; cargo xtask fetch zookeeper kafka kafka4" >&2; exit 1; }
+    local kind=${1:-plain} count=${2:-3} number=0 machine id racks=(c a b)
+    [[ $kind =~ ^(plain|scram|kerberos)$ && $count == [3-9] ]] || usage
+    ls "$target"/{zookeeper-3.8.4,kafka-3.9.2,kafka-4.4.0}/complete >/dev/null ||
+        { echo "run this first: cargo xtask fetch zookeeper kafka kafka4" >&2; exit 1; }
     mkdir -p "$lab"
     base
     ip netns add $net
     ip -n $net link add switch up type bridge
-    for machine in "${machines[@]}"; do boot "$machine" $((++number)); done
-    for machine in "${machines[@]}"; do eventually run ssh "$machine" true; done
-    cp "$target"/dist/*.deb "$lab/machines/zk1/root/root"
-    run "dpkg --install *.deb && systemd-run --unit=zookeeper $java -Dzookeeper.admin.enableServer=false -cp '/opt/zookeeper/*' \
-        org.apache.zookeeper.server.ZooKeeperServerMain 2181 /var/lib/zookeeper"
-    for id in {1..9}; do
-        printf '%s\n' "broker.id=$id" "broker.rack=${racks[id % 3]}" "listeners=PLAINTEXT://broker$id:9092" \
-            zookeeper.connect=zk1:2181/kafka log.dirs=/var/lib/kafka min.insync.replicas=2 auto.create.topics.enable=false \
-            log.cleaner.dedupe.buffer.size=2097152 >"$lab/machines/broker$id/root/etc/kafka/server.properties"
-        run ssh "broker$id" systemctl start kafka
+    for machine in "${machines[@]:0:4+count}"; do boot "$machine" $((++number)); done
+    for machine in "${machines[@]:0:4+count}"; do eventually run ssh "$machine" true </dev/null; done
+    run "systemd-run --unit=zookeeper $java -Dzookeeper.admin.enableServer=false -cp '/opt/zookeeper/*' \
+        org.apache.zookeeper.server.ZooKeeperServerMain 2181 /var/lib/zookeeper" </dev/null
+    case $kind in
+    plain) ;;
+    scram)
+        run /opt/kafka/bin/kafka-configs.sh --zookeeper zk1:2181 --alter --entity-type users --entity-name kafka \
+            --add-config "'SCRAM-SHA-512=[password=kafka-secret]'" </dev/null
+        printf '%s\n' security.protocol=SASL_PLAINTEXT sasl.mechanism=SCRAM-SHA-512 "sasl.jaas.config=$(login scram)"
+        ;;
+    kerberos)
+        run "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=authority -keyout ca.key -out ca.pem &&
+            kdb5_util create -s -P master-secret && systemctl start krb5-kdc" </dev/null >/dev/null 2>&1
+        for machine in zk1 "${machines[@]:4:count}"; do certify "$machine"; done
+        printf '%s\n' security.protocol=SASL_SSL sasl.kerberos.service.name=kafka "sasl.jaas.config=$(login kerberos zk1)" \
+            ssl.truststore.type=PEM ssl.truststore.location=/etc/kafka/ca.pem
+        ;;
+    esac | sed -n /=/p >"$lab/machines/zk1/root/root/client.properties"
+    for ((id = 1; id <= count; id++)); do
+        {
+            printf '%s\n' "broker.id=$id" "broker.rack=${racks[id % 3]}" zookeeper.connect=zk1:2181 log.dirs=/var/lib/kafka \
+                num.partitions=4 default.replication.factor=3 min.insync.replicas=2 auto.create.topics.enable=false \
+                log.cleaner.dedupe.buffer.size=2097152
+            protection "$kind" "broker$id"
+        } >"$lab/machines/broker$id/root/etc/kafka/server.properties"
+        run "ssh broker$id 'useradd --system kafka && systemctl start kafka'" </dev/null
     done
-    for id in {1..9}; do eventually run "true </dev/tcp/broker$id/9092"; done
     local orders="--bootstrap-server broker1:9092,broker2:9092 --topic orders"
-    run "/opt/kafka/bin/kafka-topics.sh $orders --create --partitions 36 --replication-factor 3"
+    eventually run "/opt/kafka/bin/kafka-topics.sh $orders --command-config client.properties --create --partitions 36" </dev/null
     run "systemd-run --unit=producer --property=StandardOutput=file:/root/produced \
-        /opt/kafka/bin/kafka-verifiable-producer.sh $orders --acks -1 --throughput 20"
+        /opt/kafka/bin/kafka-verifiable-producer.sh $orders --producer.config /root/client.properties --acks -1 --throughput 20" </dev/null
 }
+
+# Gives the operator this build of zk2kraft.
+install_program() { install "$1" "$lab/machines/zk1/root/usr/local/bin/zk2kraft"; }
 
 # Stops the producer, and fails unless every message that was acknowledged can be read.
 count() {
     run bash -e <<'END'
 systemctl stop producer || true
 sed -n '/producer_send_success/s/.*"value":"\([0-9]*\)".*/\1/p' produced | sort >acknowledged
-/opt/kafka/bin/kafka-console-consumer.sh --bootstrap-server broker1:9092 --topic orders --from-beginning --timeout-ms 30000 \
-    2>consumer.log </dev/null | sort >consumed
+/opt/kafka/bin/kafka-console-consumer.sh --bootstrap-server broker1:9092 --topic orders --from-beginning --timeout-ms 15000 \
+    --consumer.config client.properties 2>consumer.log </dev/null | sort >consumed
 lost=$(comm -23 acknowledged consumed | wc -l)
 echo "$(wc -l <acknowledged) acknowledged, $lost lost, $(uniq -d consumed | wc -l) twice;" \
     "$(grep -c producer_send_error produced) refused, because this producer never retries"
@@ -153,7 +219,13 @@ down() {
     rm -rf --one-file-system "$lab/machines"
 }
 
+usage() {
+    echo "usage: lab.sh up [plain | scram | kerberos] [BROKERS] | install PROGRAM | run COMMAND | count | down" >&2
+    exit 2
+}
+
 case ${1-} in
 up | run | count | down) "$@" ;;
-*) echo "usage: lab.sh up | run COMMAND | count | down" >&2; exit 2 ;;
+install) install_program "${2:?name the program}" ;;
+*) usage ;;
 esac

@@ -142,7 +142,7 @@ impl fmt::Display for Lack {
             ),
             Self::LeftOut => f.write_str(
                 "was left out (--without-broker), and has not shown that it works with this controller: to test it, \
-                 restart it, or run `zk2kraft go` again and don't name it",
+                 restart it, or run `zk2kraft step go` again and don't name it",
             ),
         }
     }

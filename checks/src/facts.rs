@@ -31,8 +31,10 @@ pub struct Facts {
     pub brokers: BrokerFacts,
     /// The metadata; `None` if it was not read, or can't be copied.
     pub image: Option<MetadataImage>,
-    /// The brokers' log directories that are on this machine, compared with the metadata.
+    /// The brokers' log directories that were looked at, compared with the metadata.
     pub log_directories: LogDirectoryFacts,
+    /// The machines of brokers and controllers; none without `zk2kraft.toml`.
+    pub machines: Vec<MachineFacts>,
 }
 
 /// How the brokers get to KRaft mode.
@@ -301,4 +303,72 @@ pub struct LogDirectoryFacts {
     pub strays: Vec<String>,
     /// Their topics, if the metadata has nothing of them at all.
     pub lost_topics: BTreeSet<String>,
+}
+
+/// What the machine of a broker or a controller shows. A figure is `None` only beside a fault that says why.
+#[derive(Debug, Clone, Default)]
+pub struct MachineFacts {
+    /// Its name.
+    pub host: String,
+    /// The broker on it that is meant; `None` for a controller.
+    pub broker: Option<NodeId>,
+    /// By how much its clock differs from that of the operator's machine, at least.
+    pub clock_skew_seconds: Option<u64>,
+    /// The free space where the metadata log will be.
+    pub free_mib: Option<u64>,
+    /// The version of Kafka in the new release's folder, for example `4.4.0`.
+    pub release: Option<String>,
+    /// What was tried there, and has failed.
+    pub faults: Vec<MachineFault>,
+}
+
+impl MachineFacts {
+    /// A machine of which nothing is known yet.
+    pub fn new(host: &str, broker: Option<NodeId>) -> Self {
+        Self { host: host.to_owned(), broker, ..Self::default() }
+    }
+
+    /// Adds a fault.
+    #[must_use]
+    pub fn with(mut self, fault: MachineFault) -> Self {
+        self.faults.push(fault);
+        self
+    }
+}
+
+/// Something that was tried on a machine, and has failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MachineFault {
+    /// It can't be reached, or is not as `zk2kraft.toml` says.
+    Unusable {
+        /// What has failed.
+        cause: String,
+        /// What to do.
+        remedy: String,
+    },
+    /// It does not run systemd, and the operator has no other commands.
+    NoSystemd,
+    /// The new release is not there.
+    NoRelease,
+    /// A tool of the new release does not start, with these last words.
+    ReleaseDoesNotRun(String),
+    /// The file for KRaft mode can't be made, or the new release refuses it, for this reason.
+    ConfigRefused(String),
+    /// The broker's command line overrides this key, which has another value in KRaft mode.
+    Overridden(String),
+    /// The broker needs this option of Java.
+    MissingOption(String),
+    /// The broker runs with another setting than its file has.
+    ChangedFile(String),
+    /// The broker would not start in KRaft mode on one of its log directories.
+    LogDirectory {
+        /// Which one, and why.
+        cause: String,
+        /// What to do.
+        remedy: String,
+    },
+    /// It can't connect to this `host:port`.
+    ClosedPort(String),
+    /// This could not be tried, with the reason.
+    NotChecked(String),
 }

@@ -19,8 +19,8 @@ mod rules;
 mod spare_replicas;
 
 pub use self::facts::{
-    BrokerFacts, BrokerFile, BrokerMode, ControllerFacts, ControllerRole, Facts, LogDirectoryFacts, MarkerState,
-    MigrationTraces, Procedure, ZooKeeperFacts,
+    BrokerFacts, BrokerFile, BrokerMode, ControllerFacts, ControllerRole, Facts, LogDirectoryFacts, MachineFacts,
+    MachineFault, MarkerState, MigrationTraces, Procedure, ZooKeeperFacts,
 };
 pub use self::finding::{Code, Finding, Group, Severity, Subject, grouped, named};
 pub use self::rules::{HOW_TO_RESTORE, Stage, check, check_all};

@@ -47,7 +47,7 @@ pub(crate) const JAAS: Target = Target {
     },
 };
 
-/// The input is a file of `zk2kraft backup`.
+/// The input is a file of `zk2kraft tool backup`.
 pub(crate) const BACKUPS: Target = Target {
     name: "backups",
     decode: |input| {

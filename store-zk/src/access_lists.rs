@@ -2,7 +2,9 @@
 //! write, and whether the znodes that they create are as restricted as the existing ones.
 //!
 //! Brokers set a znode's list when they create it, and `zookeeper.set.acl` may have been turned on years after the
-//! first topic. One znode's list therefore says nothing about another's, so all of them are read.
+//! first topic. One znode's list therefore says nothing about another's, so all of them are read. The exception is a
+//! cluster with more than [`PARTITIONS_READ_MAX`] partitions, where that takes minutes, because ZooKeeper can't read
+//! lists in batches. There, each topic's first and last partition, the oldest and the newest, stand for those between.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,6 +21,9 @@ use crate::znode::path::{self, BROKER_IDS, Place, ROOTS};
 
 /// How many topics, users and so on have their znodes listed together.
 const TREES_AT_ONCE: usize = 100;
+
+/// Up to this many partitions in the cluster, the lists of all of them are read.
+pub const PARTITIONS_READ_MAX: usize = 100_000;
 
 /// Containers in which controllers never create anything.
 const NOT_WRITTEN: [&str; 7] = [
@@ -61,7 +66,7 @@ pub struct AccessLists {
 }
 
 impl AccessLists {
-    /// Reads the access list of every Kafka znode. Only a small part of the tree is in memory at a time.
+    /// Reads the access list of every Kafka znode; for partitions, see [`PARTITIONS_READ_MAX`].
     ///
     /// # Errors
     /// ZooKeeper can't be reached, or refuses a read.
@@ -83,7 +88,7 @@ impl AccessLists {
         let mut lists = Self::default();
         let mut read = lists.add_containers(&session, client).await;
         if read.is_ok() && contained {
-            read = lists.add_contained(&session, client).await;
+            read = lists.add_contained(&session, client, PARTITIONS_READ_MAX).await;
         }
         if let Err(error) = session.close().await {
             tracing::debug!("the session that read the access lists was not closed: {error}");
@@ -97,7 +102,12 @@ impl AccessLists {
         with_list(session.as_ref(), containers, |path, (), acl| self.judge(&path, &acl, &known)).await
     }
 
-    async fn add_contained(&mut self, session: &Arc<dyn ZkSession>, client: &ZkClientConfig) -> Result<()> {
+    async fn add_contained(
+        &mut self,
+        session: &Arc<dyn ZkSession>,
+        client: &ZkClientConfig,
+        partitions_max: usize,
+    ) -> Result<()> {
         let reader = BulkReader::new(Arc::clone(session), Arc::<ReadCounters>::default());
         let known = known(client);
         let containers: BTreeSet<String> = path::containers().collect();
@@ -109,7 +119,15 @@ impl AccessLists {
         let roots = ROOTS.iter().map(|root| (*root).to_owned());
         // Containers are judged one by one, everything else together with what is below it.
         let trees: BTreeSet<String> = within.chain(roots).filter(|path| !containers.contains(path)).collect();
-        let trees: Vec<String> = trees.into_iter().collect();
+        let (topics, trees): (Vec<_>, Vec<_>) =
+            trees.into_iter().partition(|path| matches!(Place::of(path), Place::Topic(_)));
+        let partitions = reader.children_of(topics.iter().map(|topic| format!("{topic}/partitions")).collect()).await?;
+        let reads_all = partitions.iter().flatten().map(Vec::len).sum::<usize>() <= partitions_max;
+        let of_topics = topics.into_iter().zip(partitions);
+        let of_topics =
+            of_topics.flat_map(|(topic, names)| znodes_of_topic(topic, names.unwrap_or_default(), reads_all));
+        let of_topics = of_topics.map(|path| (path, ())).collect();
+        with_list(session.as_ref(), of_topics, |path, (), acl| self.judge(&path, &acl, &known)).await?;
         for some in trees.chunks(TREES_AT_ONCE) {
             let found = reader.walk(some.to_vec(), |_| true).await?;
             let written = found.into_keys().filter(|path| is_written(path)).map(|path| (path, ()));
@@ -154,6 +172,17 @@ impl Znodes {
         }
         self.count += 1;
     }
+}
+
+/// The znodes at and below the path of a topic: of all its partitions, or of the first and the last.
+fn znodes_of_topic(topic: String, mut partitions: Vec<String>, reads_all: bool) -> Vec<String> {
+    if !reads_all && partitions.len() > 2 {
+        partitions.sort_by_cached_key(|name| name.parse::<i32>().ok());
+        partitions.drain(1..partitions.len() - 1);
+    }
+    let parent = format!("{topic}/partitions");
+    let below = partitions.iter().flat_map(|name| [format!("{parent}/{name}"), format!("{parent}/{name}/state")]);
+    below.chain([topic, parent.clone()]).collect()
 }
 
 /// This client's identities, as scheme and user.
@@ -241,6 +270,11 @@ mod tests {
         AclEntry { permissions, scheme: scheme.into(), id: id.into() }
     }
 
+    fn znode(path: &str, acl: ZkAcl) -> (String, KeptZnode) {
+        let (data, version) = (Default::default(), 0);
+        (path.to_owned(), KeptZnode { data, version, cversion: 0, czxid: None, ephemeral: false, acl })
+    }
+
     #[test]
     fn the_list_of_brokers_is_open_if_the_world_may_create_children() {
         for (permissions, is_open) in
@@ -277,10 +311,6 @@ mod tests {
     #[test]
     fn a_single_znode_that_is_locked_is_found_below_open_ones() {
         let owned = || ZkAcl::new(vec![entry(Permissions::ALL, "sasl", "kafka")]);
-        let znode = |path: &str, acl| {
-            let (data, version) = (Default::default(), 0);
-            (path.to_owned(), KeptZnode { data, version, cversion: 0, czxid: None, ephemeral: false, acl })
-        };
         let open = ["/brokers/topics", "/brokers/topics/old", "/config/topics", "/config/topics/old"];
         let mut znodes: BTreeMap<_, _> = open.iter().map(|path| znode(path, ZkAcl::world_all())).collect();
         // A broker's registration, which no controller writes.
@@ -304,6 +334,28 @@ mod tests {
             AccessLists { locked, owned: Some(found.clone()), ..AccessLists::default() }
         );
         assert_eq!(judged(&znodes, &kafka), AccessLists { owned: Some(found), ..AccessLists::default() });
+    }
+
+    #[tokio::test]
+    async fn in_a_large_cluster_the_first_and_the_last_partition_of_each_topic_are_read() {
+        let client = ZkClientConfig::from_connect_string("z:1").unwrap();
+        for (locked, partitions_max, is_found) in
+            [(5, 11, true), (5, 10, false), (0, 10, true), (10, 10, true), (9, 10, false)]
+        {
+            let state = |partition| format!("/brokers/topics/t/partitions/{partition}/state");
+            let above =
+                ["/brokers", "/brokers/topics", "/brokers/topics/t", "/brokers/topics/t/partitions"].map(str::to_owned);
+            let below =
+                (0..11).flat_map(|partition| [format!("/brokers/topics/t/partitions/{partition}"), state(partition)]);
+            let mut znodes: BTreeMap<_, _> =
+                above.into_iter().chain(below).map(|path| znode(&path, ZkAcl::world_all())).collect();
+            znodes.extend([znode(&state(locked), ZkAcl::new(vec![entry(Permissions::ALL, "sasl", "kafka")]))]);
+            let connector =
+                FakeZooKeeper::holding(&Backup { origin: Origin::live("x"), znodes }).connector().as_superuser();
+            let mut lists = AccessLists::default();
+            lists.add_contained(&connector.connect().await.unwrap(), &client, partitions_max).await.unwrap();
+            assert_eq!(lists.owned.map(|znodes| znodes.first), is_found.then(|| state(locked)), "{partitions_max}");
+        }
     }
 
     /// The result doesn't depend on how much is read at a time.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use clap::ValueEnum as _;
-use zk2kraft::program::command_line;
+use zk2kraft::program::{all_verbs, command_line};
 
 use crate::dispatch::{NAME, Verb};
 use crate::interop::Part;
@@ -26,7 +26,7 @@ fn documents() -> Vec<(String, String)> {
 
 /// All verbs, of both programs.
 fn verbs() -> impl Iterator<Item = clap::Command> {
-    command_line::<Verb>(NAME).get_subcommands().cloned().collect::<Vec<_>>().into_iter()
+    all_verbs(&command_line::<Verb>(NAME)).map(|(_, verb)| verb.clone()).collect::<Vec<_>>().into_iter()
 }
 
 /// The words that follow `cargo xtask` and `zk2kraft` in the text.
@@ -56,7 +56,8 @@ fn files_named(text: &str) -> impl Iterator<Item = &str> {
 
 #[test]
 fn every_verb_that_the_documents_name_exists() {
-    let mut known: BTreeSet<String> = verbs().map(|verb| verb.get_name().to_owned()).collect();
+    let mut known: BTreeSet<String> =
+        command_line::<Verb>(NAME).get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
     // Package `xtask` checks its own verbs against that table.
     let tools = reference().into_iter().find(|(heading, _)| heading == "For developers").unwrap().1;
     let rows = tools.lines().filter_map(|line| line.strip_prefix("| `")?.split(['`', ' ']).next());
@@ -114,10 +115,11 @@ fn the_reference_has_every_verb_and_every_flag() {
         let name = verb.get_name();
         let text =
             text_of(name).or_else(|| text_of("For developers").filter(|text| text.contains(&format!("| `{name}"))));
+        let text = text.or_else(|| text_of("migrate").filter(|text| text.contains(&format!("`zk2kraft step {name}`"))));
         let text = text.unwrap_or_else(|| panic!("the reference does not have {name}"));
         for flag in flags(&verb) {
             let has = |text: &str| text.split(|c: char| c != '-' && !c.is_alphanumeric()).any(|word| word == flag);
-            // "what `preflight` takes" refers to the flags of that section.
+            // "what `check` takes" refers to the flags of that section.
             let borrowed = text.split("what `").skip(1).filter_map(|rest| text_of(rest.split_once("` takes")?.0));
             assert!(
                 has(text) || has(&shared) || borrowed.clone().any(has),

@@ -6,9 +6,12 @@ use std::path::Path;
 use clap::Arg;
 use controller::monitoring::{Family, Reading};
 use kafka_config::cluster_settings::{Role, SettingRole, roles};
-use zk2kraft::program::command_line;
+use zk2kraft::program::{all_verbs, command_line};
 
 use crate::interop::{Shape, shapes};
+
+/// Steps without flags, which the page of `migrate` describes.
+pub(crate) const SINGLE_STAGES: [&str; 3] = ["start-controllers", "start-kafka", "finish"];
 
 /// A part of a document that is generated from code.
 pub(crate) struct Fragment {
@@ -50,8 +53,8 @@ pub(crate) fn fragments() -> Vec<Fragment> {
         content: Box::new(move |_| Ok(shared.clone())),
     });
     // Verbs that need a checkout are not for operators.
-    for verb in program.get_subcommands() {
-        let usage = verb.clone().bin_name(format!("zk2kraft {}", verb.get_name())).render_usage().to_string();
+    for (words, verb) in all_verbs(&program).filter(|(_, verb)| !SINGLE_STAGES.contains(&verb.get_name())) {
+        let usage = verb.clone().bin_name(format!("zk2kraft {}", words.join(" "))).render_usage().to_string();
         let usage = usage.trim_start_matches("Usage: ").trim();
         let content = format!("```text\n{usage}\n```\n\n{}", flags(verb.get_arguments()));
         fragments.push(Fragment {

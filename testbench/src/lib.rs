@@ -65,6 +65,16 @@ pub fn main() -> ExitCode {
     zk2kraft::program::run::<dispatch::Verb>(dispatch::NAME)
 }
 
+/// A command line whose first word is the name of a verb, with `step` or `tool` before it if that is its home.
+pub fn typed<T: AsRef<str>>(arguments: &[T]) -> Vec<String> {
+    let (program, first) =
+        (zk2kraft::program::command_line::<zk2kraft::Verb>("zk2kraft"), arguments.first().map(AsRef::as_ref));
+    let mut homes = zk2kraft::program::all_verbs(&program)
+        .filter(|(words, _)| words.get(1).copied() == first)
+        .map(|(words, _)| words[0]);
+    homes.next().into_iter().chain(arguments.iter().map(AsRef::as_ref)).map(str::to_owned).collect()
+}
+
 /// Compiles the code in docs/library.md.
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/library.md")]

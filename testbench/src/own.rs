@@ -59,7 +59,7 @@ pub(crate) fn controller_command(shared: &Path, more: &Properties, data_dir: &Pa
 pub(crate) fn this_program(verb: &str) -> Result<Command, Failure> {
     let mut command = Command::new(program()?);
     command
-        .args([verb, "--json"])
+        .args(crate::typed(&[verb, "--json"]))
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -67,13 +67,13 @@ pub(crate) fn this_program(verb: &str) -> Result<Command, Failure> {
     Ok(command)
 }
 
-/// Waits until `controller`, a `migrate` process with its log in `data_dir`, is in dual-write.
+/// Waits until `controller`, a `controller` process with its log in `data_dir`, is in dual-write.
 pub(crate) async fn wait_for_dual_write(data_dir: &Path, controller: &mut Child) -> Result<(), Failure> {
     let dual_writes = |status: &Value| status.get("driver_state").and_then(Value::as_str) == Some("DUAL_WRITE");
     wait_for_status(data_dir, controller, "dual write", dual_writes).await
 }
 
-/// Waits until the status of `controller`, a `migrate` process, meets the condition that `what` describes.
+/// Waits until the status of `controller`, a `controller` process, meets the condition that `what` describes.
 pub(crate) async fn wait_for_status(
     data_dir: &Path,
     controller: &mut Child,

@@ -22,32 +22,15 @@ const DOCUMENTS_AT: &str = "usr/share/doc/zk2kraft";
 
 /// The documents, and what they link to. They keep their paths, so that the links work, and so do messages such as "see
 /// docs/kerberos.md".
-const DOCUMENTS: [&str; 8] = [
-    "README.md",
-    "ARCHITECTURE.md",
-    "CHANGELOG.md",
-    "CONTRIBUTING.md",
-    "LICENSE",
-    "docs",
-    "zk2kraft/examples",
-    "zk2kraft/package",
-];
-
-/// Files of the repository that only the Debian package has, and their paths in it.
-const INSTALLED: [(&str, &str); 5] = [
-    ("zk2kraft/package/zk2kraft@.service", "usr/lib/systemd/system/zk2kraft@.service"),
-    ("zk2kraft/package/sysusers.conf", "usr/lib/sysusers.d/zk2kraft.conf"),
-    ("zk2kraft/package/example.properties", "usr/share/doc/zk2kraft/example.properties"),
-    ("zk2kraft/package/postinst", "DEBIAN/postinst"),
-    ("LICENSE", "usr/share/doc/zk2kraft/copyright"),
-];
+const DOCUMENTS: [&str; 7] =
+    ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "docs", "zk2kraft/package"];
 
 /// What the program prints about itself: its arguments, and the file.
 const PRINTED: [(&[&str], &str); 4] = [
-    (&["manual"], MANUAL),
-    (&["completions", "bash"], "usr/share/bash-completion/completions/zk2kraft"),
-    (&["completions", "zsh"], "usr/share/zsh/vendor-completions/_zk2kraft"),
-    (&["completions", "fish"], "usr/share/fish/vendor_completions.d/zk2kraft.fish"),
+    (&["tool", "manual"], MANUAL),
+    (&["tool", "completions", "bash"], "usr/share/bash-completion/completions/zk2kraft"),
+    (&["tool", "completions", "zsh"], "usr/share/zsh/vendor-completions/_zk2kraft"),
+    (&["tool", "completions", "fish"], "usr/share/fish/vendor_completions.d/zk2kraft.fish"),
 ];
 const MANUAL: &str = "usr/share/man/man1/zk2kraft.1";
 
@@ -203,10 +186,8 @@ impl Release<'_> {
         let Self { version, architecture: Architecture { debian, .. }, time, .. } = self;
         let root = folder.join("deb");
         self.install(&root)?;
-        for (from, to) in INSTALLED {
-            copy(&repository_root().join(from), &root.join(to))?;
-        }
-        fs::create_dir_all(root.join("etc/zk2kraft"))?;
+        copy(&repository_root().join("LICENSE"), &root.join("usr/share/doc/zk2kraft/copyright"))?;
+        fs::create_dir_all(root.join("DEBIAN"))?;
         let control = fs::read_to_string(repository_root().join("zk2kraft/package/control"));
         let control = control.context("the package's description can't be read")?;
         fs::write(

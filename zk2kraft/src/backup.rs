@@ -57,7 +57,7 @@ fn origin(zookeeper: &ZooKeeper) -> Origin {
 /// It can't be read, or is not a backup; then the reason has the line.
 pub fn open(file: &Path) -> Result<Backup, Failure> {
     let unusable = || Failure::failed(format!("{} can't be used", file.display()));
-    let next = "name a file that `zk2kraft backup` or `zk2kraft rehearse --dump` has written";
+    let next = "name a file that `zk2kraft tool backup` or `zk2kraft tool rehearse --dump` has written";
     let text = fs::read_to_string(file).map_err(|error| unusable().because(&error).next(next))?;
     Backup::parse(&text).map_err(|reason| unusable().why(reason).next(next))
 }

@@ -2,6 +2,7 @@
 //!
 //! - [`Verb`] is the command line, with a thin module per verb; [`program`] runs it, [`cli`] is what all verbs share;
 //! - `setup` is the one file of a migration, and the secrets beside it;
+//! - `migrate` takes the cluster through its stages, or back; `hosts` is what it does on each machine, and `machine` how;
 //! - [`preflight`] and [`rehearse`] show what would happen before a migration starts; [`plan`] has every step of it, and
 //!   [`report`] puts all this, and what was done, on a page for those who decide;
 //! - [`restart`] prepares a broker's restart into KRaft mode, and `roll` restarts all of them;
@@ -19,6 +20,9 @@ mod documents;
 pub mod export;
 pub mod fleet;
 pub mod follow;
+mod hosts;
+mod machine;
+mod migrate;
 pub mod plan;
 pub mod preflight;
 pub mod program;

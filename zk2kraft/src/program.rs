@@ -24,6 +24,17 @@ pub trait Verbs: Subcommand {
     fn run(self, shell: &Shell) -> VerbResult;
 }
 
+/// The verbs that only hold other verbs.
+pub const HOMES: [&str; 2] = ["step", "tool"];
+
+/// Every verb that does something, with the words that name it, for example `step go`.
+pub fn all_verbs(program: &Command) -> impl Iterator<Item = (Vec<&str>, &Command)> {
+    program.get_subcommands().flat_map(|verb| match HOMES.contains(&verb.get_name()) {
+        true => verb.get_subcommands().map(|inner| (vec![verb.get_name(), inner.get_name()], inner)).collect(),
+        false => vec![(vec![verb.get_name()], verb)],
+    })
+}
+
 /// The flags that every verb has.
 #[derive(Args)]
 #[command(next_display_order = 100)]
@@ -70,7 +81,8 @@ pub fn run<V: Verbs>(name: &'static str) -> ExitCode {
 }
 
 fn read<V: Verbs>(matches: &ArgMatches) -> Result<(V, String, Shared), clap::Error> {
-    let typed = matches.subcommand_name().unwrap_or_default().to_owned();
+    let home = matches.subcommand().filter(|(name, _)| HOMES.contains(name)).map_or(matches, |(_, home)| home);
+    let typed = home.subcommand_name().unwrap_or_default().to_owned();
     Ok((V::from_arg_matches(matches)?, typed, Shared::from_arg_matches(matches)?))
 }
 
@@ -95,7 +107,7 @@ fn not_parsed(error: &clap::Error, command: &Command) -> Exit {
 
 /// The first argument that is a verb, or an empty string.
 fn verb_typed(command: &Command, arguments: impl Iterator<Item = String>) -> String {
-    let is_verb = |argument: &String| command.get_subcommands().any(|verb| verb.get_name() == argument);
+    let is_verb = |argument: &String| all_verbs(command).any(|(_, verb)| verb.get_name() == argument);
     arguments.skip(1).find(is_verb).unwrap_or_default()
 }
 

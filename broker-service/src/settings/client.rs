@@ -55,6 +55,15 @@ pub fn client_security(client: &Properties) -> Result<ChannelSecurity, String> {
 /// # Errors
 /// The key, and why its value can't be used.
 pub fn among_controllers(file: &Properties) -> Result<(SecurityProtocol, ChannelSecurity), String> {
+    let (protocol, client) = client_settings_among_controllers(file)?;
+    Ok((protocol, client_security(&client)?))
+}
+
+/// The same as the settings of one of Kafka's clients.
+///
+/// # Errors
+/// The file has no protocol for the controllers' listener.
+pub fn client_settings_among_controllers(file: &Properties) -> Result<(SecurityProtocol, Properties), String> {
     let names = file.get("controller.listener.names").unwrap_or_default();
     let listener = names.split(',').next().unwrap_or_default().trim();
     let protocol = SecurityProtocol::in_map(file.get("listener.security.protocol.map"), listener)?;
@@ -81,7 +90,7 @@ pub fn among_controllers(file: &Properties) -> Result<(SecurityProtocol, Channel
             said(&format!("{}.sasl.jaas.config", mechanism.to_lowercase())).unwrap_or_default(),
         );
     }
-    Ok((protocol, client_security(&client)?))
+    Ok((protocol, client))
 }
 
 /// The settings in the file.

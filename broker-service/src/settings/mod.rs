@@ -12,7 +12,7 @@ mod listener;
 mod oauth;
 mod serving;
 
-pub use self::client::{among_controllers, channel_security, client_security};
+pub use self::client::{among_controllers, channel_security, client_security, client_settings_among_controllers};
 pub use self::kerberos::kerberos_listeners;
 pub use self::listener::{BrokersListener, ListenerSettings, listener_files};
 pub use self::serving::{ServingSettings, ignored};

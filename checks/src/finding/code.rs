@@ -169,6 +169,12 @@ codes! {
         "Kafka 4 brokers refuse to start with this topic config, for example `segment.bytes` below 1 MiB";
     LogDirectory = "LOG_DIRECTORY", Blocker,
         "a log directory with which a broker in KRaft mode refuses to start";
+    MachineUnfit = "MACHINE_UNFIT", Blocker,
+        "a machine can't be reached, or lacks the new release, a Java for it, a port, free space, or a known way to restart its broker";
+    PortClosed = "PORT_CLOSED", Blocker,
+        "a broker's machine can't connect to a controller's, or that can't connect to another, to a broker, or to any server of ZooKeeper";
+    JavaOptionMissing = "JAVA_OPTION_MISSING", Blocker,
+        "Kafka 4 would not start, because the address of the OAuth provider is not allowed on its command line";
     BrokerListOpen = "BROKER_LIST_OPEN", Warning,
         "brokers ask for a login, but every client of ZooKeeper may register a broker, and so get at logins \
          (docs/threat-model.md), with or without the migration. Let only brokers and controllers reach ZooKeeper";
@@ -206,9 +212,13 @@ codes! {
     BrokerNotAsked = "BROKER_NOT_ASKED", Warning,
         "a broker could not be asked for its settings, and `go` will ask it: name its file with `--broker-config`, or \
          use `--broker-client-config`";
+    FileChanged = "FILE_CHANGED", Warning,
+        "a broker runs with other settings than its file has. It is not restarted without `--despite-differences`";
+    ClockSkew = "CLOCK_SKEW", Warning,
+        "a machine's clock is off by more than a minute, so certificates and Kerberos tickets may be refused there";
     NotChecked = "NOT_CHECKED", Warning,
-        "a keytab or a certificate of the controllers could not be tried on this machine. Each controller tries its \
-         own when it starts";
+        "a keytab or a certificate of the controllers could not be tried on this machine: each controller tries its \
+         own when it starts. Or something could not be tried on another machine";
     ListenerUnreachable = "LISTENER_UNREACHABLE", Warning,
         "this machine can't connect to a broker's listener";
     SecretReadable = "SECRET_READABLE", Note,
@@ -238,7 +248,7 @@ mod tests {
 
     #[test]
     fn every_code_is_explained() {
-        let page = include_str!("../../../docs/cli/preflight.md");
+        let page = include_str!("../../../docs/cli/check.md");
         for code in Code::ALL {
             let row = format!("| `{}` | {} | {} |", code.name(), code.severity().name(), code.meaning());
             assert!(page.contains(&row), "{row}");

@@ -16,7 +16,7 @@ const LOST_TOPIC: &str = "brokers have messages of it, and ZooKeeper does not kn
 
 /// What to do about a topic that the log directories have, and the metadata does not.
 pub const HOW_TO_RESTORE: &str = "if it was deleted on purpose, do nothing; if ZooKeeper has lost it, put its znode in \
-                                  /brokers/topics and what is below it back with `zk2kraft restore`, or write it again \
+                                  /brokers/topics and what is below it back with `zk2kraft tool restore`, or write it again \
                                   as Kafka does, with the id that is in partition.metadata";
 
 pub(super) fn log_directories(facts: &Facts) -> Vec<Finding> {
@@ -92,8 +92,8 @@ fn judge_file(file: &BrokerFile, version: MetadataVersion) -> Vec<Finding> {
     });
     let gone = config.advice().into_iter().map(|advice| {
         let remedy = advice.replacement.map_or_else(
-            || "`zk2kraft next` leaves it out".to_owned(),
-            |new| format!("`zk2kraft next` sets {new} instead"),
+            || "nothing to do: its file for KRaft mode leaves it out".to_owned(),
+            |new| format!("nothing to do: its file for KRaft mode has {new} instead"),
         );
         let cause = format!("{}: {}", advice.setting, advice.why);
         found(Code::SettingGone, cause, &remedy)

@@ -85,10 +85,10 @@ pub(super) fn too_few_replicas(facts: &Facts) -> Vec<Finding> {
     ];
     let found = rows.into_iter().flat_map(|(TopicsOnBrokers { names, brokers }, what, remedy)| {
         let cause = format!(
-            "{what}, so clients can't write while its broker restarts; `roll` and `next` will hold back {} of the brokers",
+            "{what}, so clients can't write while its broker restarts; `migrate` will hold back {} of the brokers",
             brokers.len()
         );
-        let remedy = format!("{remedy}; or accept the pause, with `next --despite-partitions`");
+        let remedy = format!("{remedy}; or accept the pause, with `--despite-partitions`");
         let topics = names.into_iter().map(|name| Subject::Topic(name.to_owned()));
         topics.map(move |topic| Finding::new(Code::TooFewReplicas, topic, &cause, &remedy))
     });

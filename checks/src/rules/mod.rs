@@ -4,6 +4,7 @@ mod broker_files;
 mod broker_settings;
 mod brokers;
 mod controllers;
+mod machines;
 mod metadata;
 mod shared_settings;
 mod zookeeper;
@@ -74,6 +75,10 @@ const RULES: &[(Rule, &[Stage])] = {
         (metadata::dynamic_configs, &[Report]),
         (broker_files::log_directories, &[Report]),
         (broker_files::unconvertible_settings, &[Report]),
+        (machines::faults, &[Restart]),
+        (machines::full_disks, &[Restart]),
+        (machines::other_releases, &[Restart]),
+        (machines::skewed_clocks, &[]),
     ]
 };
 

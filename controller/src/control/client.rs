@@ -86,8 +86,12 @@ pub async fn ask_over<T: DeserializeOwned>(
     let lost = |error: io::Error| NoAnswer::Lost(error.to_string());
     // The writing half stays open until the answer is there, because the controller takes its end for a disconnect.
     let (reader, mut writer) = tokio::io::split(Box::pin(stream));
-    writer.write_all(&to_line(&Sent { operator: Some(operator()), request })?).await.map_err(lost)?;
-    writer.flush().await.map_err(lost)?;
+    let line = to_line(&Sent { operator: Some(operator()), request })?;
+    match async { writer.write_all(&line).await.and(writer.flush().await) }.await {
+        // The other end may have answered without reading it.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
+        written => written.map_err(lost)?,
+    }
     let mut reader = BufReader::new(reader);
     let limit = u64::try_from(ANSWER_BYTES_MAX).unwrap_or(u64::MAX);
     loop {

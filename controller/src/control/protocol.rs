@@ -236,6 +236,25 @@ impl Answer {
     }
 }
 
+/// The line with which a process between a client and a controller ends a request that it can't pass on.
+///
+/// # Errors
+/// The failure's fields can't be written as JSON.
+pub fn failure_line(failure: Failure) -> Result<Vec<u8>, Failure> {
+    to_line(&Answer::failed(failure))
+}
+
+/// The failure of a verb, from the object that it has printed with `--json`.
+pub fn failure_of_object(fields: Fields) -> Failure {
+    let exit_code = fields
+        .get("exit_code")
+        .and_then(Value::as_u64)
+        .and_then(|it| it.try_into().ok())
+        .unwrap_or(Exit::Failed.code());
+    let what = fields.get("what").and_then(Value::as_str).unwrap_or("it has failed").to_owned();
+    failure(exit_code, what, fields.into_iter().filter(|(key, _)| key == "reasons" || key == "next").collect())
+}
+
 /// The failure as the controller sent it.
 fn failure(exit_code: u8, what: String, fields: Fields) -> Failure {
     let texts = |key: &str| -> Vec<String> {
@@ -250,7 +269,9 @@ fn failure(exit_code: u8, what: String, fields: Fields) -> Failure {
         _ => Failure::failed(what),
     };
     let failure = texts("next").into_iter().fold(failure.whys(texts("reasons")), Failure::next);
-    let rest = fields.into_iter().filter(|(key, _)| !["error", "exit_code", "reasons", "next"].contains(&key.as_str()));
+    let rest = fields
+        .into_iter()
+        .filter(|(key, _)| !["error", "what", "exit_code", "reasons", "next"].contains(&key.as_str()));
     failure.fields(rest)
 }
 

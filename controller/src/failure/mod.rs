@@ -174,6 +174,7 @@ impl Failure {
         let error = self.to_string();
         let mut fields = self.fields;
         fields.insert("error".to_owned(), error.into());
+        fields.insert("what".to_owned(), self.what.into());
         fields.insert("exit_code".to_owned(), self.exit.code().into());
         fields.insert("reasons".to_owned(), self.reasons.into());
         fields.insert("next".to_owned(), self.next.into());
@@ -287,7 +288,7 @@ mod tests {
         let fields = failure.while_doing("can't demo").field("n", 7).into_fields();
         let expected = serde_json::json!({
             "error": "can't demo: can't seed zk:2181; it holds brokers; and config\nand more", "exit_code": 3,
-            "next": ["move"], "n": 7,
+            "what": "can't demo", "next": ["move"], "n": 7,
             "reasons": ["can't seed zk:2181", "it holds brokers", "and config\nand more"],
         });
         assert_eq!(serde_json::Value::from(fields), expected);

@@ -83,7 +83,7 @@ impl HandedOver {
         Err(Failure::blocked(format!("no zk2kraft controller may start in {path}"))
             .why("it was handed over to Apache Kafka's controllers")
             .next(format!(
-                "start Kafka's controller on it; as long as none has run there, `zk2kraft hand-over --undo --data-dir \
+                "start Kafka's controller on it; as long as none has run there, `zk2kraft step hand-over --undo --data-dir \
                  {path}` takes it back"
             )))
     }

@@ -75,7 +75,7 @@ impl Given {
         let by_hand = |failure: Failure, when: &str| {
             self.ours.iter().fold(failure, |failure, dir| {
                 let dir = dir.display();
-                failure.next(format!("{when} run `zk2kraft hand-over --left-behind --data-dir {dir}`"))
+                failure.next(format!("{when} run `zk2kraft step hand-over --left-behind --data-dir {dir}`"))
             })
         };
         if !self.is_majority() {

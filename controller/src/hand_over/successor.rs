@@ -76,6 +76,11 @@ impl Successor {
         Ok(successor)
     }
 
+    /// The file of Kafka's controller. It may contain passwords.
+    pub fn properties(&self) -> &Properties {
+        &self.properties
+    }
+
     /// The voters with which Kafka's controller will be configured.
     pub(super) fn voters(&self) -> BTreeSet<NodeId> {
         let voters = self.properties.get(VOTERS).and_then(|voters| voters.parse::<Voters>().ok());

@@ -30,7 +30,7 @@ use crate::words::counted;
 const WARNINGS_MAX: usize = 100;
 
 /// The state of a controller, as `status` shows it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct StatusReport {
     /// The driver's state, as Kafka spells it; `NOT_RUNNING` when no process holds the data directory.
     pub driver_state: String,

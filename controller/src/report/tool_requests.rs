@@ -51,7 +51,7 @@ impl From<&ToolRequest> for IgnoredRequestReport {
             ),
         };
         let removal = match request {
-            ToolRequest::AddPartitions { .. } => "otherwise restore the znode with `zk2kraft verify --mend`",
+            ToolRequest::AddPartitions { .. } => "otherwise restore the znode with `zk2kraft step verify --mend`",
             _ => "in either case delete the znode, or a broker would carry it out after a rollback",
         };
         Self {

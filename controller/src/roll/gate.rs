@@ -41,7 +41,7 @@ impl Controller {
         if !self.is_proved() {
             return Err(not_yet("the brokers have not shown that they work with the new controllers")
                 .whys(self.lacks(&left_out))
-                .next("`zk2kraft go` returns once they have, or once they have their own controller back"));
+                .next("`zk2kraft step go` returns once they have, or once they have their own controller back"));
         }
         if status.state != State::DualWrite && image.zk_migration_state() != ZkMigrationState::PostMigration {
             return Err(not_yet("dual-write is not running")
@@ -124,9 +124,9 @@ impl Retention {
         let failure = match RollReport::default().retaining(self).check_nothing_lost() {
             Err(failure) => failure,
             Ok(()) if pending.is_empty() || despite_brokers => return None,
-            Ok(()) => Failure::blocked(RETENTION_UNKNOWN)
-                .whys(pending)
-                .next("`zk2kraft wait --broker ID` returns once it has; to go on without, run `next --despite-loss`"),
+            Ok(()) => Failure::blocked(RETENTION_UNKNOWN).whys(pending).next(
+                "`zk2kraft step wait --broker ID` returns once it has; to go on without, run `next --despite-loss`",
+            ),
         };
         Some(format!("{}: {}\n{}", failure.what(), failure.reasons().join("; "), failure.steps().join("\n")))
     }

@@ -154,7 +154,7 @@ fn group_by_value<'a, B: Clone>(setting: &ComparedSetting, brokers: &[&(B, &'a C
     let mut groups = BTreeMap::new();
     for (id, broker) in brokers {
         let value = broker.value(setting);
-        // The controllers can't see that a hidden value is the default, so `preflight` must not rely on that either.
+        // The controllers can't see that a hidden value is the default, so `check` must not rely on that either.
         let is_explicit = setting.role == Role::Hidden && value.key.is_some();
         let group = groups.entry((value.normalized.clone(), is_explicit));
         group.or_insert_with(|| Group { value, brokers: Vec::new() }).brokers.push(id.clone());

@@ -19,10 +19,10 @@ const FINALIZATION_ANNOUNCED: &str = "no controller has zookeeper.metadata.migra
     about to be finalized, which can't be undone; to call it off, restart one controller with the flag";
 
 /// The reason while only the operator's order is missing.
-const AWAITS_GO: &str = "the checks have passed, and nothing is taken over until you run `zk2kraft go`";
+const AWAITS_GO: &str = "the checks have passed, and nothing is taken over until you run `zk2kraft step go`";
 
 /// The same, once the role is taken.
-const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no controller: it goes on if `zk2kraft go` was \
+const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no controller: it goes on if `zk2kraft step go` was \
     run or is run now, and `zk2kraft rollback` undoes the takeover";
 
 /// Whether the operator allows the first claim of ZooKeeper. Once everything is copied, claims need no permit.

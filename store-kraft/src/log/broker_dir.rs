@@ -66,32 +66,50 @@ impl BrokerDir {
     /// # Errors
     /// `Unavailable`: it can't be read. `Invalid`: a `meta.properties` or `partition.metadata` is malformed.
     pub fn look(path: &Path) -> Result<Self> {
+        let (properties, held_by) =
+            (MetaProperties::read_versioned(&path.join(META_PROPERTIES))?, DirectoryLock::held_by(path)?);
+        let mut directories = Vec::new();
+        for entry in fs::read_dir(path).during("list", path)? {
+            let entry = entry.during("list", path)?;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if entry.path().is_dir() {
+                let is_replica = name != PARTITION_DIR && replica_of(&name).is_some();
+                let topic_id = if is_replica { read_topic_id(&entry.path().join(PARTITION_METADATA))? } else { None };
+                directories.push((name, topic_id));
+            }
+        }
+        Ok(Self {
+            held_by,
+            ..Self::of_listing(path, properties, directories.iter().map(|(name, id)| (name.as_str(), *id)))
+        })
+    }
+
+    /// A log directory that was listed elsewhere: the name of each directory in it, with the id in its `partition.metadata`.
+    pub fn of_listing<'a>(
+        path: &Path,
+        properties: Option<(MetaPropertiesVersion, MetaProperties)>,
+        directories: impl Iterator<Item = (&'a str, Option<TopicId>)>,
+    ) -> Self {
         let mut dir = Self {
             path: path.to_owned(),
-            properties: MetaProperties::read_versioned(&path.join(META_PROPERTIES))?,
-            held_by: DirectoryLock::held_by(path)?,
+            properties,
+            held_by: None,
             replicas: Vec::new(),
             marked: Vec::new(),
             has_metadata_log: false,
         };
-        for entry in fs::read_dir(path).during("list", path)? {
-            let entry = entry.during("list", path)?;
-            let name = entry.file_name().to_string_lossy().into_owned();
-            if !entry.path().is_dir() {
-                continue;
-            }
+        for (name, topic_id) in directories {
             if name == PARTITION_DIR {
                 dir.has_metadata_log = true;
             } else if MARKS.iter().any(|mark| name.ends_with(mark)) {
-                dir.marked.push(name);
-            } else if let Some((topic, partition)) = replica_of(&name) {
-                let topic_id = read_topic_id(&entry.path().join(PARTITION_METADATA))?;
+                dir.marked.push(name.to_owned());
+            } else if let Some((topic, partition)) = replica_of(name) {
                 dir.replicas.push(ReplicaDir { topic: topic.to_owned(), partition, topic_id });
             }
         }
         dir.marked.sort();
         dir.replicas.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
-        Ok(dir)
+        dir
     }
 
     /// Whether no broker has ever used it, for example because it was just added to `log.dirs`, or is on a new disk.

@@ -56,7 +56,11 @@ impl MetaProperties {
         })
     }
 
-    fn of(values: &Properties) -> Result<(MetaPropertiesVersion, Self), String> {
+    /// Interprets the lines of a `meta.properties`.
+    ///
+    /// # Errors
+    /// What is missing or malformed.
+    pub fn of(values: &Properties) -> Result<(MetaPropertiesVersion, Self), String> {
         let required = |key: &str| values.get(key).map(str::trim_end).ok_or_else(|| format!("{key} is missing"));
         let (version, node_key) = match values.get("version").map(str::trim_end) {
             None | Some("0") => (MetaPropertiesVersion::V0, "broker.id"),

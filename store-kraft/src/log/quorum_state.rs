@@ -132,7 +132,11 @@ impl FoundQuorumState {
         Self::parse(&text).map(Some).map_err(|reason| damage(reason).into())
     }
 
-    fn parse(text: &str) -> std::result::Result<Self, String> {
+    /// Reads the text of such a file.
+    ///
+    /// # Errors
+    /// Why it is not a quorum state of a known version.
+    pub fn parse(text: &str) -> std::result::Result<Self, String> {
         let wrong = |error: serde_json::Error| format!("it is not a quorum state of Kafka: {error}");
         match serde_json::from_str::<AnyVersion>(text).map_err(wrong)?.data_version {
             0 => {

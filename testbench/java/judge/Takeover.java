@@ -57,7 +57,7 @@ public final class Takeover {
         try {
             current = new Takeover(BROKERS.get(0));
             current.controller.awaitChecks();
-            ControllerProcess.run("go", "--data-dir", current.dataDirectory());
+            ControllerProcess.run("step", "go", "--data-dir", current.dataDirectory());
         } catch (IOException | GeneralSecurityException | RuntimeException error) {
             hasBeenRefused = true;
             // The test may not have a reference to them yet, and their threads would fail the next test.
@@ -91,7 +91,7 @@ public final class Takeover {
 
     private Takeover(KafkaServer broker) throws IOException, GeneralSecurityException {
         settings = new TakeoverSettings(broker.config(), NODE_ID, dataDirectory(), folder);
-        controller = new ControllerProcess(NODE_ID, List.of("controller", settings.controllerFile), folder.resolve("controller.log"));
+        controller = new ControllerProcess(NODE_ID, List.of("step", "controller", settings.controllerFile), folder.resolve("controller.log"));
         controller.start();
     }
 

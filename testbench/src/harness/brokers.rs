@@ -120,7 +120,8 @@ impl Broker {
         Ok(self.log_dirs.iter().map(|dir| set_aside(dir)).collect::<Result<Vec<_>, _>>()?.concat())
     }
 
-    fn launch_release(&mut self, kafka: &Kafka, file: Option<PathBuf>) -> Result<(), Failure> {
+    /// Starts it with this release, and with a file as it is, or else with its settings.
+    pub(crate) fn launch_release(&mut self, kafka: &Kafka, file: Option<PathBuf>) -> Result<(), Failure> {
         let spec = ServerSpec::new(kafka, format!("broker-{}", self.id), &self.folder, self.settings.clone());
         let server = KafkaServer::launch(ServerSpec { file, java: self.java.clone(), ..spec });
         self.server = Some(server.map_err(failed("a broker does not start"))?);

@@ -1,4 +1,4 @@
-//! Our controllers: `zk2kraft controller`, each a process.
+//! Our controllers: `zk2kraft step controller`, each a process.
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
@@ -72,7 +72,7 @@ impl Controllers {
         self.folder.with_extension("properties")
     }
 
-    /// Has a shell run `script` before each later start. `$2` is the controller's file.
+    /// Has a shell run `script` before each later start. `$3` is the controller's file.
     pub(crate) fn precede_with(&mut self, script: &str) -> Result<(), Failure> {
         let wrapper = self.folder.with_extension("sh");
         let text = format!("#!/bin/sh\n{script}\n{}\n", shell_command!(r#"exec {} "$@""#, self.program));

@@ -1,6 +1,5 @@
 //! The verbs of zk2kraft, as an operator types them.
 
-use std::cell::Cell;
 use std::fmt;
 use std::fs::File;
 use std::path::PathBuf;
@@ -22,7 +21,6 @@ pub(crate) struct Operator<'a> {
     run: &'a Run,
     /// `None` if the verbs find the controllers in `zk2kraft.toml`.
     data_dir: Option<PathBuf>,
-    commands: Cell<u32>,
 }
 
 /// A command that has not been waited for. Dropping it kills it.
@@ -31,6 +29,7 @@ pub(crate) struct RunningCommand<'a> {
     typed: String,
     child: Child,
     output: PathBuf,
+    lines_taken: usize,
 }
 
 /// How a command ended.
@@ -44,24 +43,21 @@ pub(crate) struct CommandOutput {
 
 impl<'a> Operator<'a> {
     pub(super) fn new(run: &'a Run, data_dir: PathBuf) -> Self {
-        Self { run, data_dir: Some(data_dir), commands: Cell::new(0) }
+        Self { run, data_dir: Some(data_dir) }
     }
 
-    /// From now on types the verbs in the run's folder, without `--data-dir`. Returns a value for `--reach` that stays on this machine.
-    pub(crate) fn rely_on_migration_file(&mut self) -> Result<String, Failure> {
-        self.data_dir = None;
-        let link = self.run.folder.join("zk2kraft");
-        std::os::unix::fs::symlink(&self.run.program, &link).map_err(Failure::unwritten(&link))?;
-        Ok("env PATH=.:$PATH HOST={host}".to_owned())
+    /// Types the verbs in the run's folder, without `--data-dir`.
+    pub(super) fn with_migration_file(run: &'a Run) -> Self {
+        Self { run, data_dir: None }
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.run.program);
-        command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
+        command.args(crate::typed(arguments)).stdin(Stdio::null()).kill_on_drop(true);
         match (&self.data_dir, arguments.first()) {
             (None, _) => command.current_dir(&self.run.folder),
             // These run before there are controllers.
-            (_, Some(&("preflight" | "plan" | "rehearse"))) => &mut command,
+            (_, Some(&("check" | "rehearse"))) => &mut command,
             (Some(data_dir), _) => command.arg("--data-dir").arg(data_dir),
         };
         command
@@ -69,13 +65,14 @@ impl<'a> Operator<'a> {
 
     /// Starts a command, for example `["go", "--trial", "5"]`, and leaves it running.
     pub(crate) fn spawn(&self, arguments: &[&str]) -> Result<RunningCommand<'a>, Failure> {
-        let typed = format!("zk2kraft {}", arguments.join(" "));
+        let typed = format!("zk2kraft {}", crate::typed(arguments).join(" "));
         self.run.transcribe(format_args!("$ {typed}"));
-        let output = self.run.folder.join(format!("command-{}.log", self.commands.replace(self.commands.get() + 1)));
+        let output =
+            self.run.folder.join(format!("command-{}.log", self.run.commands.replace(self.run.commands.get() + 1)));
         let child = File::create(&output)
             .and_then(|file| self.command(arguments).stdout(file.try_clone()?).stderr(file).spawn())
             .map_err(|error| Failure::failed(format!("can't run `{typed}`")).because(&error))?;
-        Ok(RunningCommand { run: self.run, typed, child, output })
+        Ok(RunningCommand { run: self.run, typed, child, output, lines_taken: 0 })
     }
 
     /// Runs a command to its end, whatever its exit code.
@@ -104,12 +101,26 @@ impl RunningCommand<'_> {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
+    /// Whether it has printed this text so far.
+    pub(super) fn has_printed(&self, text: &str) -> bool {
+        std::fs::read_to_string(&self.output).is_ok_and(|printed| printed.contains(text))
+    }
+
+    /// The whole lines that it has printed since the last call.
+    pub(super) fn take_new_lines(&mut self) -> Vec<String> {
+        let printed = std::fs::read_to_string(&self.output).unwrap_or_default();
+        let lines = printed.split_inclusive('\n').skip(self.lines_taken).filter_map(|line| line.strip_suffix('\n'));
+        let lines: Vec<_> = lines.map(str::to_owned).collect();
+        self.lines_taken += lines.len();
+        lines
+    }
+
     /// Waits for its end.
     ///
     /// # Errors
     /// It hangs, or it does not understand its command line, which must not pass for a refusal.
     pub(crate) async fn finish(mut self) -> Result<CommandOutput, Failure> {
-        let Self { run, typed, child, output } = &mut self;
+        let Self { run, typed, child, output, .. } = &mut self;
         let Ok(Ok(status)) = timeout(RUN_MAX, child.wait()).await else {
             return Err(Failure::failed(format!("`{typed}` did not end within {} s", RUN_MAX.as_secs())));
         };
@@ -124,6 +135,11 @@ impl RunningCommand<'_> {
 }
 
 impl CommandOutput {
+    /// The object of `--json`, or null.
+    pub(crate) fn object(&self) -> Value {
+        self.text.lines().rev().find_map(|line| serde_json::from_str(line).ok()).unwrap_or_default()
+    }
+
     fn ended_with(&self, exit: Exit) -> bool {
         self.code == Some(exit.code().into())
     }

@@ -1,10 +1,11 @@
 //! One run of one scenario.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt::Display;
 use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Instant;
 
 use controller::failure::Failure;
@@ -38,6 +39,8 @@ pub(crate) struct Run {
     /// Whether steps are only written into the transcript.
     is_quiet: bool,
     began: Instant,
+    /// How many verbs were typed. Each has a file for its output.
+    pub(super) commands: Cell<u32>,
     checks: RefCell<Vec<Check>>,
 }
 
@@ -55,6 +58,7 @@ impl Run {
             quick,
             is_quiet: false,
             began: Instant::now(),
+            commands: Cell::new(0),
             checks: RefCell::default(),
         })
     }
@@ -88,6 +92,19 @@ impl Run {
     /// The time since the run began.
     pub(crate) fn seconds(&self) -> f64 {
         self.began.elapsed().as_secs_f64()
+    }
+
+    /// Runs a script in the folder, and returns its output.
+    ///
+    /// # Errors
+    /// It fails.
+    pub(crate) fn shell(&self, script: &str) -> Result<String, Failure> {
+        let failed = || Failure::failed(format!("`{script}` has failed"));
+        let output = Command::new("sh").args(["-c", script]).current_dir(&self.folder).output();
+        match output.map_err(|error| failed().because(&error))? {
+            output if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+            output => Err(failed().why(String::from_utf8_lossy(&output.stderr).into_owned())),
+        }
     }
 
     pub(super) fn transcribe(&self, text: impl Display) {

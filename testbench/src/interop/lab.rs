@@ -108,25 +108,38 @@ pub(crate) fn failed(what: &str) -> impl Fn(String) -> Failure + '_ {
 /// follow (`FollowerState.java`).
 const VOTERS_KNOWN_WITHIN: Duration = Duration::from_secs(60);
 
+fn not_raised(reason: String) -> Failure {
+    Failure::failed("metadata.version is not raised").why(reason)
+}
+
+/// For example `4.4`.
+fn release_line(kafka: &Kafka) -> &'static str {
+    let version = kafka.release().version();
+    version.rsplit_once('.').map_or(version, |(line, _)| line)
+}
+
 /// Raises metadata.version to the newest of a release. Returns the new version.
 pub(crate) async fn raise_metadata_version(kafka: &Kafka, bootstrap: &str) -> Result<String, Failure> {
-    let failed = |reason: String| Failure::failed("metadata.version is not raised").why(reason);
-    let newest = kafka.release().version();
-    let line = newest.rsplit_once('.').map_or(newest, |(line, _)| line);
-    let upgrade = ["--bootstrap-server", bootstrap, "upgrade", "--release-version", line];
+    let upgrade = ["--bootstrap-server", bootstrap, "upgrade", "--release-version", release_line(kafka)];
     let deadline = Instant::now() + VOTERS_KNOWN_WITHIN;
     while let Err(reason) = kafka.run(Program::Features, &upgrade, "").await {
         if !reason.contains("not all of the voters support it") || Instant::now() > deadline {
-            return Err(failed(reason));
+            return Err(not_raised(reason));
         }
         sleep(Duration::from_secs(1)).await;
     }
+    read_metadata_version(kafka, bootstrap).await
+}
+
+/// Returns metadata.version, which must be the newest of this release.
+pub(crate) async fn read_metadata_version(kafka: &Kafka, bootstrap: &str) -> Result<String, Failure> {
+    let line = release_line(kafka);
     let shown =
-        kafka.run(Program::Features, &["--bootstrap-server", bootstrap, "describe"], "").await.map_err(failed)?;
+        kafka.run(Program::Features, &["--bootstrap-server", bootstrap, "describe"], "").await.map_err(not_raised)?;
     let level = shown.lines().find(|line| line.contains("metadata.version"));
     let level = level.and_then(|line| line.split("FinalizedVersionLevel: ").nth(1)?.split_whitespace().next());
     match level {
         Some(level) if level.starts_with(line) => Ok(level.to_owned()),
-        other => Err(failed(format!("it is {}", other.unwrap_or("unknown")))),
+        other => Err(not_raised(format!("it is {}", other.unwrap_or("unknown")))),
     }
 }

@@ -32,7 +32,7 @@ pub struct LocalQuorumSpec {
     pub ids: Vec<NodeId>,
     /// The settings that their files have in common.
     pub settings: Properties,
-    /// The flags of `zk2kraft controller`.
+    /// The flags of `zk2kraft step controller`.
     pub flags: Vec<String>,
     /// Where each of them listens for brokers; `None` if they serve none.
     pub brokers: Option<Voters>,
@@ -94,7 +94,7 @@ impl LocalQuorum {
         }
         let file = self.log_file(id).with_extension("properties");
         write_controller_file(&file, &settings, &self.data_dir(id))?;
-        let arguments = ["controller".to_owned(), file.display().to_string(), "--json".to_owned()];
+        let arguments = ["step".to_owned(), "controller".to_owned(), file.display().to_string(), "--json".to_owned()];
         let arguments = [&arguments[..], &self.spec.flags].concat();
         let process = MemberProcess::start(&self.spec.program, &arguments, &self.log_file(id))?;
         self.members.insert(id, process);

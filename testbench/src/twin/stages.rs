@@ -59,12 +59,12 @@ impl Side<'_> {
         Ok(self.cluster.operator.run(dry_run).await?.succeeded())
     }
 
-    /// Starts the controllers with a file that has only what `preflight` says to add.
+    /// Starts the controllers with a file that has only what `check` says to add.
     async fn prepare_controllers(&mut self) -> Result<(), Failure> {
         let file = self.cluster.controllers.file();
         self.cluster.controllers.settings.write(&file).map_err(Failure::unwritten(&file))?;
         let file = file.display().to_string();
-        let preflight = self.cluster.operator.run(&["preflight", "--zookeeper-config", &file]).await?;
+        let preflight = self.cluster.operator.run(&["check", "--zookeeper-config", &file]).await?;
         for (key, value) in advised_lines(&preflight.text) {
             self.cluster.controllers.settings.set(key, value);
         }

@@ -1,4 +1,4 @@
-//! `cargo xtask chaos`: kills `migrate` with SIGKILL at random moments of the copy and of dual-write, runs it again,
+//! `cargo xtask chaos`: kills `controller` with SIGKILL at random moments of the copy and of dual-write, runs it again,
 //! and compares the result znode by znode. `--at` is in [`at`].
 
 mod at;

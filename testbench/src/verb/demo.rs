@@ -287,7 +287,7 @@ fn conclude(told: StoryReport, seeded: &Manifest, kept: Option<PathBuf>, shell: 
             told.status.migration_state, told.status.driver_state
         ));
     if let Some(dir) = &kept {
-        outcome = outcome.say(format!("  the log is in {0}: try `cargo xtask dump-log {0}`", dir.display()));
+        outcome = outcome.say(format!("  the log is in {0}: try `cargo xtask tool dump-log {0}`", dir.display()));
     }
     Ok(fields.into_iter().fold(outcome, |outcome, (key, value): (_, serde_json::Value)| outcome.field(key, value)))
 }

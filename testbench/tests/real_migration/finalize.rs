@@ -90,8 +90,11 @@ async fn at_a_terminal_only_a_typed_yes_finalizes() {
     }
     let cluster = Cluster::seeded(33).await;
     let _running = Running::start(&cluster).await;
-    let finalize =
-        format!("'{}' finalize --despite-brokers --data-dir '{}'", env!("CARGO_BIN_EXE_testbench"), cluster.data_dir());
+    let finalize = format!(
+        "'{}' step finalize --despite-brokers --data-dir '{}'",
+        env!("CARGO_BIN_EXE_testbench"),
+        cluster.data_dir()
+    );
     for (typed, state) in [("\n", "MIGRATION"), ("y\n", "MIGRATION"), ("yes\n", "POST_MIGRATION")] {
         let mut script = Command::new("script");
         script.args(["--quiet", "--return", "--command", &finalize, "/dev/null"]);

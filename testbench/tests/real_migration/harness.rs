@@ -64,7 +64,7 @@ pub(crate) async fn place() -> String {
 
 /// Runs `cargo xtask` to its end, outside the async runtime.
 pub(crate) async fn xtask(arguments: &[&str]) -> Ended {
-    let arguments: Vec<String> = arguments.iter().map(|argument| (*argument).to_owned()).collect();
+    let arguments = testbench::typed(arguments);
     let run = move || Command::new(env!("CARGO_BIN_EXE_testbench")).args(arguments).output().unwrap();
     tokio::task::spawn_blocking(run).await.unwrap().into()
 }
@@ -72,7 +72,8 @@ pub(crate) async fn xtask(arguments: &[&str]) -> Ended {
 /// Runs `cargo xtask`, and kills it as soon as the condition holds, unless it has ended by then.
 pub(crate) async fn kill_when(arguments: &[&str], mut is_so: impl AsyncFnMut() -> bool) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_testbench"));
-    let mut child = command.args(arguments).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let mut child =
+        command.args(testbench::typed(arguments)).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let deadline = Instant::now() + PATIENCE;
     while child.try_wait().unwrap().is_none() && !is_so().await {
         assert!(Instant::now() < deadline, "{arguments:?} does not come to the point");
@@ -206,7 +207,7 @@ impl<'a> Running<'a> {
     pub(crate) async fn start_until(cluster: &'a Cluster, flags: &[&str], reached: impl Fn(&Value) -> bool) -> Self {
         let log = fs::File::options().create(true).append(true).open(cluster.file("migrate.log")).unwrap();
         let child = Command::new(env!("CARGO_BIN_EXE_testbench"))
-            .args(cluster.controller_arguments(flags))
+            .args(testbench::typed(&cluster.controller_arguments(flags)))
             .stdout(Stdio::piped())
             .stderr(log)
             .spawn()

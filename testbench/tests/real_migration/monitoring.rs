@@ -83,7 +83,7 @@ async fn a_hand_over_waits_until_the_scraper_has_seen_the_finalization_and_can_b
 
     let waiting = async || {
         let mut hand_over = Command::new(env!("CARGO_BIN_EXE_testbench"));
-        hand_over.args(["hand-over", "--to", "3.9", "--data-dir", &cluster.data_dir()]);
+        hand_over.args(["step", "hand-over", "--to", "3.9", "--data-dir", &cluster.data_dir()]);
         let mut hand_over = hand_over.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         let mut said = BufReader::new(hand_over.stderr.take().unwrap()).lines();
         let first = said.next_line().await.unwrap().unwrap();

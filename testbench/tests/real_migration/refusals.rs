@@ -1,4 +1,4 @@
-//! The cases that `migrate` refuses, with the exit code, and without writing anything.
+//! The cases that `controller` refuses, with the exit code, and without writing anything.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};

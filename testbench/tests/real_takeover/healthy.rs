@@ -18,7 +18,7 @@ async fn brokers_that_know_of_no_migration_work_with_the_new_controller_and_gove
 
 /// The other machine is a shell function that runs this program.
 #[tokio::test]
-async fn from_another_machine_a_dry_run_takes_nothing_over_and_the_plan_and_the_report_show_what_was_done() {
+async fn from_another_machine_a_dry_run_takes_nothing_over_and_the_report_shows_what_was_done() {
     let old = OldCluster::start(3, 0).await;
     let _controller = old.controller().await;
     let data_dir = format!("far:{}", old.cluster.data_dir());
@@ -28,15 +28,11 @@ async fn from_another_machine_a_dry_run_takes_nothing_over_and_the_plan_and_the_
         assert_eq!(ended.code, Some(0), "{ended:#?}");
         ended.object
     };
-    let config = old.cluster.path("kafka.properties");
-    let takeover = async || from_afar(&["plan", "--zookeeper-config", &config]).await["steps"][4]["state"].clone();
 
     let ready = from_afar(&["go", "--dry-run"]).await;
-    assert_eq!(takeover().await, "open");
     assert!(from_afar(&["status"]).await["claim"].is_null());
 
     from_afar(&["go"]).await;
-    assert_eq!(takeover().await, "done");
     assert_eq!(from_afar(&["status"]).await["modes"]["remaining"], ready["brokers"]);
     assert_eq!(old.cluster.ask("go", &["--dry-run"]).await.code, Some(3));
     let report = old.cluster.get("report", &["--to", &old.cluster.path("report.html")]).await;

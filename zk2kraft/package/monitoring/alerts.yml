@@ -23,8 +23,8 @@ groups:
         annotations:
           summary: The Kafka cluster has no active controller. Partitions get no new leader if a broker fails.
           description: >-
-            Start the controllers that are not running: `systemctl start zk2kraft@ID`. `zk2kraft status --data-dir DIR`
-            on any of them lists those that are missing. After a `zk2kraft rollback` this alert is wrong, and ends
+            Start the controllers that are not running: `systemctl start zk2kraft-ID`. `zk2kraft status`
+            lists those that are missing. After a `zk2kraft rollback` this alert is wrong, and ends
             within an hour.
 
       - alert: Zk2kraftPartitionsOffline
@@ -40,7 +40,7 @@ groups:
             Don't restart any other broker. Start those that are down:
             {{- range printf "max by (broker) (zk2kraft_broker_fenced{job='%s'})" .Labels.job | query }}
             {{ .Labels.broker }}{{ end }}.
-            `zk2kraft wait --data-dir DIR --broker ID` returns when a broker is back.
+            `zk2kraft step wait --data-dir DIR --broker ID` returns when a broker is back.
 
       - alert: Zk2kraftBrokerCutOff
         expr: zk2kraft_unserved_brokers > 0
@@ -59,7 +59,7 @@ groups:
         annotations:
           summary: A replica that was not in sync became the leader of a partition. Messages may be lost.
           description: >-
-            `zk2kraft dump-log DIR | grep '"leaderRecoveryState":1'` lists the partitions. To prevent more of this,
+            `zk2kraft tool dump-log DIR | grep '"leaderRecoveryState":1'` lists the partitions. To prevent more of this,
             remove `unclean.leader.election.enable=true` from the topics and brokers that have it.
 
       - alert: Zk2kraftChangesWait
@@ -98,7 +98,7 @@ groups:
         annotations:
           summary: "Controller {{ $labels.controller }} is silent. If another one fails, the cluster may have none."
           description: >-
-            On its machine: `systemctl restart zk2kraft@{{ $labels.controller }}`, then
+            On its machine: `systemctl restart zk2kraft-{{ $labels.controller }}`, then
             `zk2kraft status --data-dir DIR`.
 
       - alert: Zk2kraftBrokerAway
@@ -109,4 +109,4 @@ groups:
           summary: "Broker {{ $labels.broker }} has been away for 15 minutes. Don't restart another one."
           description: >-
             Its own log says why it does not start. On the machine of the active controller,
-            `zk2kraft wait --data-dir DIR --broker {{ $labels.broker }}` returns when it is back, or says what it lacks.
+            `zk2kraft step wait --data-dir DIR --broker {{ $labels.broker }}` returns when it is back, or says what it lacks.

@@ -73,7 +73,7 @@ impl Interrupt {
     pub async fn unless_requested<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         tokio::select! {
             biased;
-            () = self.requested() => Err(Failure::failed("interrupted").next("run the same command again to start over")),
+            () = self.requested() => Err(Failure::failed("interrupted").next("run the same command again")),
             result = work => result,
         }
     }

@@ -2,6 +2,7 @@
 //! a ZooKeeper. A verb knows only its own flags.
 
 mod columns;
+mod confirm;
 mod interrupt;
 mod log;
 mod log_limit;
@@ -21,5 +22,6 @@ pub use self::shell::Shell;
 pub use self::shown::{ShownProgress, showing};
 pub use self::zookeeper::{ZooKeeper, ZooKeeperArgs, unusable_file};
 
+pub(crate) use self::confirm::confirm;
 pub(crate) use self::log::{LogFormat, start as start_logging};
 pub(crate) use self::zookeeper::channel_security;

@@ -1,7 +1,6 @@
 //! The flags by which every verb finds its ZooKeeper.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,7 +14,7 @@ use store_zk::client::ZkConnector;
 use store_zk::client::config::{ConnectString, ZkSettings};
 
 use super::shell::Shell;
-use crate::setup::MigrationFile;
+use crate::setup::Setup;
 
 /// Where the ZooKeeper is.
 #[derive(Debug, Clone, Default, Args)]
@@ -28,9 +27,9 @@ pub struct ZooKeeperArgs {
     #[arg(long, value_name = "FILE")]
     pub zookeeper_config: Option<PathBuf>,
 
-    /// `zk2kraft.toml`, if it stands in for these flags, and the files that it still lacks, each with what to do.
+    /// `zk2kraft.toml`, if it stands in for these flags.
     #[arg(skip)]
-    pub(crate) from_file: Option<Box<(MigrationFile, BTreeMap<String, String>)>>,
+    pub(crate) setup: Option<Box<Setup>>,
 }
 
 /// A ZooKeeper that a verb works with.
@@ -63,12 +62,17 @@ impl ZooKeeperArgs {
         Self { zookeeper: Some(zookeeper), ..Self::default() }
     }
 
+    /// Whether a flag names a ZooKeeper.
+    pub(crate) fn is_named(&self) -> bool {
+        self.zookeeper.is_some() || self.zookeeper_config.is_some()
+    }
+
     /// Where the ZooKeeper is; `None` if no flag names one. Opens no connection.
     ///
     /// # Errors
     /// A configuration file that can't be read or used.
     pub fn settings(&self) -> Result<Option<ZkSettings>, Failure> {
-        if self.zookeeper_config.is_none() && self.zookeeper.is_none() {
+        if !self.is_named() {
             return Ok(None);
         }
         let mut properties = self.properties()?;
@@ -136,11 +140,18 @@ impl ZooKeeperArgs {
     /// # Errors
     /// As [`Self::named`]; wrong usage if no flag names one.
     pub fn open(&self, shell: &Shell) -> Result<ZooKeeper, Failure> {
-        self.named(shell)?.ok_or_else(|| {
-            Failure::usage("no ZooKeeper is named")
-                .next("add --zookeeper HOST:PORT[,..][/chroot] or --zookeeper-config FILE, or run this in the folder with zk2kraft.toml")
-        })
+        self.named(shell)?.ok_or_else(unnamed)
     }
+
+    /// The same without notes.
+    pub(crate) fn open_quietly(&self) -> Result<ZooKeeper, Failure> {
+        ZooKeeper::new(self.settings()?.ok_or_else(unnamed)?)
+    }
+}
+
+fn unnamed() -> Failure {
+    Failure::usage("no ZooKeeper is named")
+        .next("add --zookeeper HOST:PORT[,..][/chroot] or --zookeeper-config FILE, or run this in the folder with zk2kraft.toml")
 }
 
 /// The failure for a controller's file that can't be used.
@@ -172,7 +183,7 @@ mod tests {
         ZooKeeperArgs {
             zookeeper: zookeeper.map(|connect| connect.parse().unwrap()),
             zookeeper_config: config.map(Path::to_path_buf),
-            from_file: None,
+            setup: None,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Supports migrations by Apache Kafka's own controllers: shows their state, compares what they write, and rolls them
 //! back.
 //!
-//! All of it works on a controller's metadata directory, also while it runs, and writes nothing there ([`KafkaDir`]). `status`, `watch`,
+//! All of it works on a controller's metadata directory, also while it runs, and writes nothing there ([`KafkaDir`]). `status`,
 //! `verify` and `rollback` use this module when they are given such a directory.
 
 mod compare;

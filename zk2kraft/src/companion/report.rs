@@ -77,7 +77,7 @@ impl CompanionReport {
         })
     }
 
-    /// The most important lines, which `watch` prints whenever they change.
+    /// The most important lines, which `status --follow` prints whenever they change.
     pub fn headline(&self) -> Vec<String> {
         let Standing { stage, brokers, waits_for, next } = &self.standing;
         let mut lines =

@@ -72,7 +72,7 @@ async fn nothing_is_lacking(
         .why(format!("{} znodes differ from the log of Kafka's controllers, and would stay like that", at_end.total.divergent))
         .whys(at_end.differences.iter().map(|difference| difference.path.clone()))
         .next(
-            "start Kafka's controllers again: the active one brings ZooKeeper up to date. Once `zk2kraft verify` finds no differences, stop \
+            "start Kafka's controllers again: the active one brings ZooKeeper up to date. Once `zk2kraft step verify` finds no differences, stop \
              them, and run this again",
         ))
 }

@@ -200,7 +200,7 @@ fn next(stage: Stage, image: &MetadataImage, brokers: &[BrokerStanding], waits: 
             in_zookeeper_mode.join(", ")
         )],
         Stage::BrokersInKraftMode => vec![
-            "`zk2kraft verify` compares both sides; until you finalize, you can go back with `zk2kraft rollback`".to_owned(),
+            "`zk2kraft step verify` compares both sides; until you finalize, you can go back with `zk2kraft rollback`".to_owned(),
             "to finalize, restart the controllers one after the other without zookeeper.metadata.migration.enable and zookeeper.connect: there \
              is no way back once one of these has become the leader"
                 .to_owned(),

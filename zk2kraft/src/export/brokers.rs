@@ -138,7 +138,7 @@ impl JudgedBrokers {
             self.problems.push(format!(
                 "{path} belongs to cluster {other}, but ZooKeeper to cluster {cluster_id}: check that --zookeeper \
                  names this broker's ZooKeeper; if that has lost its data, delete {} there, and put a backup back \
-                 with `zk2kraft restore`",
+                 with `zk2kraft tool restore`",
                 path::CLUSTER_ID
             ));
         }

@@ -6,6 +6,7 @@
 mod agree;
 mod place;
 mod reach;
+mod takeover;
 mod view;
 
 use std::path::Path;
@@ -16,8 +17,8 @@ use tokio::time::timeout;
 
 pub use self::agree::{Agreement, logs_agree};
 pub use self::place::{FleetMember, data_dir, leader_dir, look_in, members_in};
-pub(crate) use self::reach::REACH;
 pub use self::reach::{Asked, Controllers, ControllersArgs, Place};
+pub(crate) use self::takeover::describe_warnings;
 pub use self::view::{FleetView, MemberView};
 
 /// How long to wait for a controller's status.

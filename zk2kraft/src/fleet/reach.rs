@@ -10,19 +10,21 @@ use controller::StatusReport;
 use controller::control::{NoAnswer, Progressed, Request, ask, ask_over};
 use controller::failure::Failure;
 use futures::stream::{FuturesUnordered, StreamExt as _};
+use metadata_core::id::NodeId;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, join};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use super::{ANSWER_WITHIN, leader_dir};
+use crate::machine::is_plain;
 use crate::setup::MigrationFile;
 
 /// How long a machine may take to answer: a login with ssh can be slow.
 const REACHED_WITHIN: Duration = Duration::from_secs(30);
 
 /// How other machines are reached by default.
-pub(crate) const REACH: &str = "ssh {host}";
+const REACH: &str = "ssh {host}";
 
 /// No directory has this name, which stands for those in `zk2kraft.toml`.
 const UNNAMED: &str = "zk2kraft.toml:";
@@ -51,7 +53,7 @@ pub enum Place {
     There {
         /// The machine's name.
         host: String,
-        /// The command that runs `zk2kraft connect` there.
+        /// The command that runs `zk2kraft tool connect` there.
         command: String,
     },
 }
@@ -60,6 +62,11 @@ impl ControllersArgs {
     /// The controllers of a data directory on this machine, or of the folder of several.
     pub fn here(data_dir: &Path) -> Self {
         Self { data_dir: data_dir.to_owned(), reach: String::new(), from_file: None }
+    }
+
+    /// The controllers of `zk2kraft.toml`.
+    pub(crate) fn of_file(file: &MigrationFile) -> Self {
+        Self { from_file: Some(Box::new(file.clone())), ..Self::here(Path::new(UNNAMED)) }
     }
 
     /// Whether the operator has named no controllers.
@@ -83,21 +90,16 @@ impl ControllersArgs {
     /// # Errors
     /// The directory's name would not arrive there as it is.
     fn elsewhere(&self) -> Result<Option<Vec<Place>>, Failure> {
-        if let Some(MigrationFile { reach, controllers, .. }) = self.from_file.as_deref() {
-            return Ok(Some(
-                controllers.members().map(|(id, host)| Place::there(reach, host, &controllers.data_dir(id))).collect(),
-            ));
+        if let Some(file) = &self.from_file {
+            return Ok(Some(file.controllers.members().map(|(id, host)| Place::of_member(file, id, host)).collect()));
         }
         let Some((hosts, dir)) = self.machines() else { return Ok(None) };
-        let is_plain = |text: &str| {
-            !text.is_empty() && text.chars().all(|char| char.is_ascii_alphanumeric() || "/._-@:+=~[]".contains(char))
-        };
-        if let Some(odd) = hosts.split(',').chain([dir]).find(|text| !is_plain(text)) {
+        if let Some(odd) = hosts.split(',').chain([dir]).find(|text| !is_plain(text, "/._-@:+=~[]")) {
             return Err(Failure::usage(format!("--data-dir can't be used on other machines: {odd:?}"))
                 .why("names of machines and directories may have letters, digits and /._-@:+=~[] there")
                 .next("write it as one,two,three:/var/lib/zk2kraft"));
         }
-        Ok(Some(hosts.split(',').map(|host| Place::there(&self.reach, host, dir)).collect()))
+        Ok(Some(hosts.split(',').map(|host| Place::there(&self.reach, host, "zk2kraft", dir)).collect()))
     }
 
     /// The controller that leads. On this machine it may also be one that does not run.
@@ -183,10 +185,15 @@ pub enum Asked<'a, T> {
 }
 
 impl Place {
-    fn there(reach: &str, host: &str, dir: &str) -> Self {
+    /// A controller of `zk2kraft.toml`.
+    pub(crate) fn of_member(file: &MigrationFile, id: NodeId, host: &str) -> Self {
+        Self::there(&file.reach, host, &file.controllers.program, &file.controllers.data_dir(id))
+    }
+
+    fn there(reach: &str, host: &str, program: &str, dir: &str) -> Self {
         Self::There {
             host: host.to_owned(),
-            command: format!("{} zk2kraft connect --data-dir {dir}", reach.replace("{host}", host)),
+            command: format!("{} {program} tool connect --data-dir {dir}", reach.replace("{host}", host)),
         }
     }
 
@@ -208,7 +215,7 @@ impl Place {
             Asked::Answer(answer) => Ok(answer),
             Asked::NotRunning(data_dir) => {
                 Err(Failure::failed(format!("no controller runs in {}", data_dir.display()))
-                    .next("start it with `zk2kraft controller FILE`, then run this again"))
+                    .next("start it with `zk2kraft step controller FILE`, then run this again"))
             }
         }
     }
@@ -237,9 +244,7 @@ impl Place {
                     Ok(Ok(answer)) => Ok(Asked::Answer(answer)),
                     Ok(Err(NoAnswer::Failed(failure))) => Err(failure),
                     Ok(Err(NoAnswer::Lost(reason))) => {
-                        let said = said(&mut child).await;
-                        let failure =
-                            refusal_of_connect(&said).unwrap_or_else(|| not_reached(host, command, &reason, said));
+                        let failure = not_reached(host, command, &reason, said(&mut child).await);
                         let unknown = "it may have done what you asked all the same: `zk2kraft status` shows it";
                         Err(if request.goes_on() { failure.why(unknown) } else { failure })
                     }
@@ -251,19 +256,6 @@ impl Place {
             }
         }
     }
-}
-
-/// The failure that `connect` has printed on another machine, if that is all that was said.
-fn refusal_of_connect(said: &str) -> Option<Failure> {
-    let mut lines = said.lines();
-    let first = lines.next()?;
-    let what = first.strip_prefix("error: ").or_else(|| first.strip_prefix("wrong usage: "))?;
-    let failure = lines.try_fold(Failure::failed(what), |failure, line| match line.trim().split_once(": ")? {
-        ("why", reason) => Some(failure.why(reason)),
-        ("next", step) => Some(failure.next(step)),
-        _ => None,
-    });
-    failure.filter(|failure| !failure.steps().is_empty())
 }
 
 fn not_reached(host: &str, command: &str, reason: &str, said: String) -> Failure {
@@ -297,19 +289,20 @@ fn start(command: &str) -> io::Result<(impl AsyncRead + AsyncWrite, Child)> {
 mod on_files {
     use super::*;
 
-    async fn refusal(printed: &str) -> Failure {
-        let reach = format!("zk2kraft() {{ printf '%s' '{printed}' >&2; exit 1; }};");
+    async fn refusal(printed: &str, stream: u8) -> Failure {
+        let reach = format!("zk2kraft() {{ printf '%s' '{printed}' >&{stream}; exit 1; }};");
         ControllersArgs { from_file: None, data_dir: "b,a:/d".into(), reach }.leader().await.unwrap_err()
     }
 
     #[tokio::test]
     async fn each_machine_gets_one_line_with_what_it_said_and_advice_is_given_once() {
-        let there = Failure::failed("/d is closed").why("permission denied").next("use sudo");
-        let ours = refusal(&there.lines().join("\n")).await;
+        let failure = || Failure::failed("/d is closed").why("permission denied").next("use sudo");
+        let (there, line) = (failure(), controller::control::failure_line(failure()).unwrap());
+        let ours = refusal(&String::from_utf8(line).unwrap(), 1).await;
         assert_eq!(ours.reasons(), ["a", "b"].map(|host| format!("{host}: {there}")));
         assert_eq!(ours.steps().iter().filter(|step| *step == "use sudo").count(), 1);
 
-        let of_ssh = refusal("ssh: no route to host").await;
+        let of_ssh = refusal("ssh: no route to host", 2).await;
         assert!(of_ssh.reasons()[0].ends_with("ssh: no route to host"), "{of_ssh}");
         assert!(of_ssh.steps()[0].starts_with("try this command"), "{of_ssh:?}");
     }

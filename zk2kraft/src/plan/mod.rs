@@ -1,22 +1,20 @@
-//! The migration of one cluster, step by step. A [`Runbook`] is a pure function of what is [`Known`] of the cluster.
+//! The migration of one cluster, step by step. A [`Runbook`] is a pure function of what is [`Known`] of the cluster, and
+//! [`crate::report`] puts it on a page.
 //!
 //! - `known`: the facts;
-//! - `steps`: what follows from them; `commands`: what to type;
-//! - `text`: the runbook for a terminal. [`crate::report`] puts it on a page.
+//! - `steps`: what follows from them; `ports`: what firewalls must allow.
 
-mod commands;
 mod known;
+mod ports;
 mod steps;
 #[cfg(test)]
 mod tests;
-mod text;
 
 use metadata_core::foreign_text::ShellCommand;
 use serde::{Serialize, Serializer};
 
-pub use self::known::{Choices, Known, Reached};
-pub(crate) use self::steps::{HALF_WAY, RETURN_BROKERS, ROLLBACK, WORST_CASE};
-pub(crate) use self::text::in_hours;
+pub use self::known::{Choices, Known};
+pub(crate) use self::steps::{HALF_WAY, RETURN_BROKERS, ROLLBACK, WORST_CASE, in_hours};
 
 /// Everything that is done in a migration. Its texts have code between backticks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -41,62 +39,28 @@ pub struct Need {
 /// A step of the migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Step {
-    /// When it is due.
-    pub when: When,
-    /// What is done.
+    /// What is done, and when.
     pub what: String,
-    /// What must hold before it.
-    pub requires: String,
-    /// The commands to type.
-    #[serde(serialize_with = "serialize_commands")]
-    pub commands: Vec<ShellCommand>,
+    /// The command to type, on the operator's machine.
+    #[serde(serialize_with = "serialize_command")]
+    pub command: ShellCommand,
     /// What clients notice.
     pub clients: &'static str,
     /// How to go back from there, and how long that takes.
     pub back: String,
-    /// How long the rest of it is expected to take; 0 if it is done, or not a part of the night.
+    /// How long it is expected to take; 0 if it is not a part of the night.
     pub minutes: u64,
-    /// Whether it is done.
-    pub state: State,
 }
 
-fn serialize_commands<S: Serializer>(commands: &[ShellCommand], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_seq(commands.iter().map(ToString::to_string))
+fn serialize_command<S: Serializer>(command: &ShellCommand, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(command)
 }
 
-/// Brokers that are restarted at the same time; or all that are done, or held back.
+/// Brokers that are restarted at the same time; or all that are down, or held back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Restart {
     /// The brokers' ids.
     pub brokers: Vec<i32>,
     /// Their rack and their machines, or why they are listed together.
     pub remark: String,
-    /// Whether they run in KRaft mode.
-    pub state: State,
-}
-
-/// When a step is due.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum When {
-    /// Days or weeks before.
-    Before,
-    /// In the night of the migration, or in several nights.
-    Night,
-    /// Once the brokers have run well in KRaft mode for as long as the operator likes.
-    Afterwards,
-}
-
-/// What the cluster shows of a step.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum State {
-    /// Its result is there.
-    Done,
-    /// Its result is not there yet.
-    Open,
-    /// It can't be done before something is fixed.
-    Blocked,
-    /// It leaves no trace in ZooKeeper or in the controllers' log, as a rehearsal, for example.
-    Unknown,
 }

@@ -135,9 +135,7 @@ pub async fn read_dynamic_configs(zookeeper: &ZooKeeper) -> Result<Vec<(String, 
         let data = session.get_data(&path).await.map_err(unread)?.data;
         let znode = if data.is_empty() { Ok(Znode::default()) } else { serde_json::from_slice(&data) };
         all.extend(
-            znode
-                .map_err(|_| Failure::failed(format!("{path} can't be read")).next("run `zk2kraft preflight`"))?
-                .config,
+            znode.map_err(|_| Failure::failed(format!("{path} can't be read")).next("run `zk2kraft check`"))?.config,
         );
     }
     if let Err(error) = session.close().await {

@@ -13,12 +13,18 @@ pub(super) fn compare_log_directories(
     files: &[BrokerFile],
 ) -> LogDirectoryFacts {
     let (logs, unreadable) = read_log_directories(files);
-    let judged = judge_brokers(&logs, image, cluster_id);
     let disks = files.iter().filter_map(|file| Disks::look(&file.config.log_dirs()).ok());
     LogDirectoryFacts {
         unreadable,
-        problems: judged.problems,
         unprepared: disks.flat_map(|disks| disks.to_prepare()).collect(),
+        ..judge_log_directories(&logs, image, cluster_id)
+    }
+}
+
+pub(super) fn judge_log_directories(logs: &[BrokerLogs], image: &MetadataImage, cluster_id: &str) -> LogDirectoryFacts {
+    let judged = judge_brokers(logs, image, cluster_id);
+    LogDirectoryFacts {
+        problems: judged.problems,
         without_topic_id: judged
             .without_topic_id
             .iter()
@@ -26,6 +32,7 @@ pub(super) fn compare_log_directories(
             .collect(),
         strays: judged.strays,
         lost_topics: judged.lost_topics,
+        ..LogDirectoryFacts::default()
     }
 }
 

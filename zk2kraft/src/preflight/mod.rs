@@ -1,12 +1,17 @@
 //! Gathers everything that can be known before a migration, for the rules in [`checks`]. It writes nothing.
 //!
-//! [`gather`] reads a live ZooKeeper and asks the brokers; [`rest`] is for a migration that has begun.
+//! [`gather`] reads a live ZooKeeper and asks the brokers, and `machines` looks at those of `zk2kraft.toml`; [`rest`] is for a migration that has begun.
 
+mod args;
 mod gather;
 mod log_directories;
+mod machines;
 mod rest;
 #[cfg(test)]
 mod tests;
+mod verdict;
 
+pub(crate) use self::args::{CheckArgs, Examined, WayArgs};
 pub use self::gather::{Cluster, gather, gather_from_brokers, gather_without_metadata, read_dynamic_configs};
 pub use self::rest::rest;
+pub(crate) use self::verdict::{Verdict, by_severity, mention_unasked_brokers};

@@ -421,7 +421,7 @@ mod on_files {
         for (code, thing, remedy) in [
             (Code::TopicIdMissing, replica.as_str(), "restart that broker"),
             (Code::StrayReplica, "nobody-0", "delete it afterwards"),
-            (Code::StrayReplica, "topic nobody", "zk2kraft restore"),
+            (Code::StrayReplica, "topic nobody", "zk2kraft tool restore"),
         ] {
             let is_meant = |it: &&Finding| {
                 it.code == code && it.subject.to_string().ends_with(thing) && it.remedy.contains(remedy)

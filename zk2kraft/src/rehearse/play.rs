@@ -289,7 +289,7 @@ pub(crate) async fn in_step(controller: &Controller) -> Result<(), Failure> {
                             "the migration would wait, and nothing in the rehearsal would end that",
                         )
                         .whys(reason.each().iter().cloned())
-                        .next("`zk2kraft preflight` shows what to do about it"));
+                        .next("`zk2kraft check` shows what to do about it"));
                     }
                 }
             }

@@ -18,7 +18,6 @@ use crate::rehearse::RehearsalReport;
 
 pub use self::account::{MigrationAccount, Stage};
 pub use self::page::page;
-pub use self::runbook::runbook_page;
 pub use self::timeline::{Event, What};
 
 /// The content of the report.

@@ -8,7 +8,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use metadata_core::id::NodeId;
 
 use super::operators::by_whom;
-use super::runbook::in_short;
+use super::runbook::steps;
 use super::timeline::{What, spans};
 use super::{MigrationAccount, Report, Stage};
 use crate::digest::FamilyDigest;
@@ -44,7 +44,7 @@ pub fn page(report: &Report) -> String {
         } @else {
             h2 { "Findings" }
             (found(findings))
-            @if let Some(runbook) = &report.plan { (in_short(runbook)) }
+            @if let Some(runbook) = &report.plan { (steps(runbook)) }
             @if let Some(rehearsal) = rehearsal { (rehearsed(rehearsal)) }
         }
         footer { "Made by zk2kraft " (version) ". This file also has the report as JSON, in the element " code { "report" } "." }
@@ -54,7 +54,7 @@ pub fn page(report: &Report) -> String {
 }
 
 /// A whole page around its body.
-pub(super) fn framed(title: &str, body: &Markup) -> String {
+fn framed(title: &str, body: &Markup) -> String {
     let markup = html! {
         (DOCTYPE)
         html lang="en" {

@@ -1,48 +1,26 @@
-//! A runbook on a page: in short as a part of the report, and with every command on a page of its own.
+//! A runbook as a part of the report's page.
 
+use checks::{Subject, named};
 use maud::{Markup, html};
+use metadata_core::id::NodeId;
 
-use super::page::{framed, table, words};
-use crate::plan::{HALF_WAY, Runbook, State, Step, WORST_CASE, When, in_hours};
+use super::page::{table, words};
+use crate::plan::{HALF_WAY, Restart, Runbook, Step, WORST_CASE, in_hours};
 
-/// The whole runbook as a page that needs nothing else.
-pub fn runbook_page(title: &str, runbook: &Runbook) -> String {
-    let body = html! {
-        div.verdict { (HALF_WAY) " " (WORST_CASE) }
-        (needs(runbook))
-        @for (when, heading, steps) in runbook.parts() {
-            h2 { (heading) }
-            @for (number, step) in steps { section {
-                p { strong { code { (step.state.mark()) } " " (number) ". " (words(&step.what)) } }
-                @if step.is_ahead() {
-                    @for (name, text) in step.notes() { div { span.soft { (name) ": " } (words(text)) } }
-                    @for command in &step.commands { pre { code { @for word in command.split_inclusive(' ') { span { (word) } } } } }
-                }
-            } }
-            @if when == When::Night {
-                div.restarts { @for restart in &runbook.restarts { div { (words(&restart.line())) } } }
-            }
-        }
-        footer { (State::LEGEND) }
-    };
-    framed(title, &body)
-}
-
-/// The steps from the night on, without their commands.
-pub(super) fn in_short(runbook: &Runbook) -> Markup {
+pub(super) fn steps(runbook: &Runbook) -> Markup {
     let row = |step: &Step| {
         let time = if step.minutes > 0 { format!(": about {}", in_hours(step.minutes)) } else { String::new() };
-        [format!("{}{time}", step.what), step.clients.to_owned(), step.back.clone()]
+        [format!("{}{time}", step.what), format!("`{}`", step.command), step.clients.to_owned(), step.back.clone()]
     };
-    let rows: Vec<_> = runbook.steps.iter().filter(|step| step.when != When::Before).map(row).collect();
+    let line = |restart: &Restart| {
+        let brokers: Vec<Subject> = restart.brokers.iter().map(|id| NodeId(*id).into()).collect();
+        format!("{}: {}", named(&brokers.iter().collect()), restart.remark)
+    };
     html! {
         h2 { "What will be done" }
-        (table(&["Step", "What clients notice", "How to go back"], &rows))
+        (table(&["Step", "Command", "What clients notice", "How to go back"], &runbook.steps.iter().map(row).collect::<Vec<_>>()))
         p { (HALF_WAY) " " (WORST_CASE) }
-        (needs(runbook))
+        @for need in &runbook.needs { div { strong { (need.thing) ": " } (words(&need.what)) "." } }
+        details { summary { "The order of the restarts" } div.restarts { @for restart in &runbook.restarts { div { (line(restart)) } } } }
     }
-}
-
-fn needs(runbook: &Runbook) -> Markup {
-    html! { @for need in &runbook.needs { div { strong { (need.thing) ": " } (words(&need.what)) "." } } }
 }

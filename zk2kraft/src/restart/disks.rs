@@ -11,7 +11,7 @@ use kafka_config::BrokerConfig;
 use metadata_core::error::Error;
 use metadata_core::foreign_text::ShellArgument as _;
 use metadata_core::id::NodeId;
-use store_kraft::log::MetaProperties;
+use store_kraft::log::{BrokerDir, MetaProperties};
 
 const META_PROPERTIES: &str = "meta.properties";
 
@@ -32,17 +32,21 @@ impl Disks {
     /// # Errors
     /// A `meta.properties` can't be read.
     pub fn look(dirs: &[PathBuf]) -> Result<Self, Error> {
-        let mut disks = Self::default();
-        for dir in dirs {
-            match MetaProperties::read_versioned(&dir.join(META_PROPERTIES))? {
-                Some((_, properties)) => {
-                    disks.broker = disks.broker.or(Some(properties.node_id));
-                    disks.used.get_or_insert_with(|| dir.clone());
-                }
-                None => disks.unused.push(dir.clone()),
-            }
+        let look = |dir: &PathBuf| {
+            Ok(BrokerDir::of_listing(dir, MetaProperties::read_versioned(&dir.join(META_PROPERTIES))?, [].into_iter()))
+        };
+        Ok(Self::of(&dirs.iter().map(look).collect::<Result<Vec<_>, Error>>()?))
+    }
+
+    /// The same for directories that were looked at already.
+    pub fn of(dirs: &[BrokerDir]) -> Self {
+        let used = dirs.iter().find_map(|dir| Some((dir.path.clone(), dir.properties.as_ref()?.1.node_id)));
+        let (used, broker) = used.unzip();
+        Self {
+            used,
+            broker,
+            unused: dirs.iter().filter(|dir| dir.properties.is_none()).map(|dir| dir.path.clone()).collect(),
         }
-        Ok(disks)
     }
 
     /// Directories that would keep the broker from starting: a reason and a command for each. Empty if the directories
@@ -63,21 +67,26 @@ impl Disks {
 /// What a migration that was rolled back has left in the log directories of a broker in ZooKeeper mode: a reason and a
 /// command for each. A broker with migration settings has an empty metadata log of its own.
 pub(crate) fn leftover_metadata_logs(broker: &BrokerConfig) -> Vec<(String, String)> {
-    let is_migrating =
-        broker.get("zookeeper.metadata.migration.enable").is_some_and(|it| it.eq_ignore_ascii_case("true"));
+    let is_migrating = has_migration_settings(broker);
     let dirs = broker.log_dirs().into_iter().chain(broker.get("metadata.log.dir").map(PathBuf::from));
     let logs: BTreeSet<_> = dirs
         .map(|dir| dir.join(PARTITION_DIR))
         .filter(|log| if is_migrating { has_records(log) } else { log.exists() })
         .collect();
+    logs.iter().map(|log| describe_leftover_log(log, is_migrating)).collect()
+}
+
+pub(crate) fn has_migration_settings(broker: &BrokerConfig) -> bool {
+    broker.get("zookeeper.metadata.migration.enable").is_some_and(|it| it.eq_ignore_ascii_case("true"))
+}
+
+/// The reason and the command for one such log.
+pub(crate) fn describe_leftover_log(log: &Path, has_migration_settings: bool) -> (String, String) {
     // With migration settings it has the directory open, and shuts down at the next election if that is gone.
-    let when = if is_migrating { "is stopped" } else { "does not run in KRaft mode" };
-    let removed = |log: &PathBuf| {
-        let reason =
-            format!("{} is left from an earlier attempt, so the controllers would turn the broker away", log.display());
-        (reason, format!("as the broker's user, while it {when}: rm -r {}", log.quoted()))
-    };
-    logs.iter().map(removed).collect()
+    let when = if has_migration_settings { "is stopped" } else { "does not run in KRaft mode" };
+    let reason =
+        format!("{} is left from an earlier attempt, so the controllers would turn the broker away", log.display());
+    (reason, format!("as the broker's user, while it {when}: rm -r {}", log.quoted()))
 }
 
 fn has_records(log: &Path) -> bool {

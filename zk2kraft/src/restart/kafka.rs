@@ -41,14 +41,14 @@ pub async fn ask_kafka(release: &Path, config: &Properties) -> Result<Option<Str
     let output = output.await.map_err(|_| unasked(format!("no answer within {} s", ANSWERED_WITHIN.as_secs())))?;
     let output = output.map_err(|error| unasked(format!("{}: {error}", java.display())))?;
     let text = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    judged(&text).map_err(unasked)
+    judge_storage_tool(&text).map_err(unasked)
 }
 
 /// What Kafka's output says: `None` if it accepts the configuration.
 ///
 /// # Errors
 /// The output is not that of the tool: its last line.
-fn judged(text: &str) -> Result<Option<String>, String> {
+pub(crate) fn judge_storage_tool(text: &str) -> Result<Option<String>, String> {
     // It prints directories once it has accepted the configuration, and their problems, which are not the file's.
     if ["Found log director", "Found metadata", "Found problem"].iter().any(|line| text.contains(line)) {
         return Ok(None);
@@ -58,5 +58,8 @@ fn judged(text: &str) -> Result<Option<String>, String> {
             line.split_once("ConfigException: ").or_else(|| line.split_once("IllegalArgumentException: "))?;
         Some(refusal.trim_start_matches("requirement failed: ").to_owned())
     });
-    refusal.map(Some).ok_or_else(|| text.lines().last().unwrap_or("it printed nothing").to_owned())
+    refusal.map(Some).ok_or_else(|| {
+        let line = text.lines().find(|line| line.contains("UnsupportedClassVersionError")).or(text.lines().last());
+        line.unwrap_or("it printed nothing").trim().to_owned()
+    })
 }

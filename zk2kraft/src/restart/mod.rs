@@ -13,3 +13,4 @@ mod kafka;
 pub(crate) mod prepare;
 
 pub use self::kafka::ask_kafka;
+pub(crate) use self::kafka::judge_storage_tool;

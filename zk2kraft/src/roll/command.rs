@@ -9,8 +9,9 @@ use controller::roll::BeforeRestart;
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 use tokio::io::AsyncWriteExt as _;
-use tokio::process::Command;
 use tokio::time::timeout;
+
+use crate::machine::{detached_shell, is_plain};
 
 /// How long it may take to read a configuration. A command that asks for a password would wait for ever.
 const READ_WITHIN: Duration = Duration::from_secs(60);
@@ -40,15 +41,11 @@ impl Target {
             [("{broker}", Some(self.id.to_string())), ("{host}", self.host.clone()), ("{rack}", self.rack.clone())];
         let mut inserted = command.to_owned();
         for (name, value) in values.into_iter().filter(|(name, _)| command.contains(name)) {
-            let is_word =
-                |value: &String| value.chars().all(|char| char.is_ascii_alphanumeric() || "._-:".contains(char));
-            let value = value
-                .filter(|value| !value.is_empty() && !value.starts_with('-') && is_word(value))
-                .ok_or_else(|| {
-                    Failure::failed(format!("{name} can't be used for broker {}", self.id))
+            let value = value.filter(|value| is_plain(value, "._-:")).ok_or_else(|| {
+                Failure::failed(format!("{name} can't be used for broker {}", self.id))
                     .why("ZooKeeper has no such value of this broker, or one that a shell would not take as one word")
                     .next("use {broker} in the command, and have a script find the rest")
-                })?;
+            })?;
             inserted = inserted.replace(name, &value);
         }
         Ok(inserted)
@@ -65,7 +62,7 @@ impl Target {
                 .why(why)
                 .next(format!("make this command print it: {command}"))
         };
-        let running = shell(&command).stdin(Stdio::null()).kill_on_drop(true).output();
+        let running = detached_shell(&command).stdin(Stdio::null()).kill_on_drop(true).output();
         let output = timeout(READ_WITHIN, running)
             .await
             .map_err(|_| {
@@ -103,7 +100,7 @@ impl Target {
                 .next("then run the same `roll` again: it goes on with this broker")
         };
         let run = async {
-            let mut child = shell(&command).stdin(Stdio::piped()).stdout(io::stderr()).spawn()?;
+            let mut child = detached_shell(&command).stdin(Stdio::piped()).stdout(io::stderr()).spawn()?;
             if let Some(mut input) = child.stdin.take() {
                 match input.write_all(format!("{}{END}\n", new.text()).as_bytes()).await {
                     // A command need not read the configuration.
@@ -116,14 +113,6 @@ impl Target {
         let status = run.await.map_err(|error| failed(error.to_string()))?;
         if status.success() { Ok(()) } else { Err(failed(format!("the command ended with {status}"))) }
     }
-}
-
-/// A shell in a session of its own. So Ctrl-C does not reach it, and what asks for a password fails, because it has no
-/// terminal, and does not wait for ever.
-fn shell(command: &str) -> Command {
-    let mut shell = Command::new("setsid");
-    shell.args(["sh", "-c", command]);
-    shell
 }
 
 #[cfg(test)]

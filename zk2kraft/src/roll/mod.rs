@@ -1,4 +1,4 @@
-//! Restarts all brokers into KRaft mode, with the operator's own commands.
+//! Restarts all brokers into KRaft mode, on their machines or with the operator's own commands.
 //!
 //! - `step`: what to do next, decided from what the active controller reports. Nothing is remembered between two runs,
 //!   so a roll can be stopped at any point and started again, on any machine.
@@ -16,29 +16,33 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
 
+use checks::{Facts, Severity, Stage, check};
 use chrono::Local;
 use controller::audit::operator;
 use controller::control::Request;
-use controller::failure::{Exit, Failure};
+use controller::failure::{Exit, Failure, refuse};
 use controller::roll::{BeforeRestart, RollQuestion, RollReport};
 use controller::words::counted;
 use futures::future::{join_all, try_join_all};
 use futures::stream::{self, StreamExt as _};
-use kafka_config::Properties;
 use kafka_config::kraft_mode::refusals;
+use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
 use self::command::Target;
 use self::pace::{Pace, in_words};
 use self::step::{Step, next_step};
-use self::waits::Waits;
+pub(crate) use self::waits::Waits;
 use crate::cli::{Interrupt, Shell};
 use crate::fleet::{Controllers, ControllersArgs};
+use crate::hosts::BrokerHost;
+use crate::machine::AT_ONCE;
 use crate::restart::back::{missing, no_such_broker};
 use crate::restart::checks::not_started;
 use crate::restart::disks::Disks;
 use crate::restart::prepare::{Checks, Prepared, prepare};
+use crate::setup::{MigrationFile, Port};
 
 /// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
 /// controller may have to go through many partitions for each.
@@ -52,16 +56,22 @@ const RENEWED_EVERY: Duration = Duration::from_secs(60);
 /// How long something may fail that should work at once, such as reading a configuration over a bad connection.
 const RETRIED_FOR: Duration = Duration::from_secs(120);
 
-/// How many configurations are read at the same time.
-const READ_AT_ONCE: usize = 8;
+/// How brokers are read and restarted.
+pub(crate) enum BrokerAccess<'a> {
+    /// With the operator's commands on this machine.
+    Commands {
+        /// It prints a broker's present configuration.
+        config: String,
+        /// It restarts a broker with the configuration on its standard input.
+        restart: String,
+    },
+    /// On their own machines, as `zk2kraft.toml` says.
+    Machines(&'a MigrationFile),
+}
 
 /// How the brokers are restarted.
 #[derive(Debug, Clone)]
 pub(crate) struct RollOrder {
-    /// The command that prints a broker's present configuration.
-    pub(crate) config: String,
-    /// The command that restarts a broker with the configuration on its standard input.
-    pub(crate) restart: String,
     /// Which brokers, how many at the same time, and what to accept.
     pub(crate) question: RollQuestion,
     /// How long a broker may take until it is back and everything is in sync.
@@ -86,6 +96,7 @@ pub(crate) struct Rolled {
 /// Restarts brokers.
 pub(crate) struct Roll<'a> {
     controllers: Controllers<'a>,
+    access: BrokerAccess<'a>,
     order: RollOrder,
     interrupt: &'a Interrupt,
     shell: &'a Shell,
@@ -97,11 +108,18 @@ pub(crate) struct Roll<'a> {
 }
 
 impl<'a> Roll<'a> {
-    pub(crate) fn new(args: &'a ControllersArgs, order: RollOrder, interrupt: &'a Interrupt, shell: &'a Shell) -> Self {
+    pub(crate) fn new(
+        args: &'a ControllersArgs,
+        access: BrokerAccess<'a>,
+        order: RollOrder,
+        interrupt: &'a Interrupt,
+        shell: &'a Shell,
+    ) -> Self {
         let by = format!("{} (process {})", operator(), std::process::id());
         let controllers = Controllers::new(args);
         Self {
             controllers,
+            access,
             order,
             interrupt,
             shell,
@@ -133,7 +151,7 @@ impl<'a> Roll<'a> {
         }
         self.shell.note(format_args!("reading the configurations of {}", counted(remaining.len(), "broker")));
         let looks = remaining.iter().map(|id| async { (*id, self.prepare(NodeId(*id)).await) });
-        let looks: Vec<_> = stream::iter(looks).buffered(READ_AT_ONCE).collect().await;
+        let looks: Vec<_> = stream::iter(looks).buffered(AT_ONCE).collect().await;
         let (mut remarks, mut reasons, mut steps) = (BTreeMap::<String, Vec<i32>>::new(), Vec::new(), BTreeSet::new());
         for (id, looked) in looks {
             match looked {
@@ -257,7 +275,7 @@ impl<'a> Roll<'a> {
     }
 
     /// Makes everything ready for the restart of these brokers, and gets the permit for it.
-    async fn prepare_all(&self, ids: &BTreeSet<i32>) -> Result<Vec<Ready>, Failure> {
+    async fn prepare_all(&self, ids: &BTreeSet<i32>) -> Result<Vec<Ready<'a>>, Failure> {
         let ready = try_join_all(ids.iter().map(|id| self.prepare(NodeId(*id)))).await?;
         self.controllers.ask::<()>(&self.permit(ids)).await?;
         Ok(ready)
@@ -276,11 +294,11 @@ impl<'a> Roll<'a> {
     }
 
     /// Restarts these brokers at the same time, and waits until the commands have ended.
-    async fn restart(&self, ready: &[Ready]) -> Result<(), Failure> {
-        let ids: BTreeSet<i32> = ready.iter().map(|ready| ready.target.id.0).collect();
+    async fn restart(&self, ready: &[Ready<'_>]) -> Result<(), Failure> {
+        let ids: BTreeSet<i32> = ready.iter().map(|ready| ready.id.0).collect();
         let names = are(&ids.iter().copied().collect::<Vec<_>>());
         self.shell.say_with_time(format_args!("{names} being restarted into KRaft mode"));
-        let restarts = ready.iter().map(|ready| ready.target.restart(&self.order.restart, &ready.new));
+        let restarts = ready.iter().map(Ready::restart);
         let mut restarts = pin!(join_all(restarts));
         let (began, mut renewed) = (Instant::now(), Instant::now());
         let ended = loop {
@@ -296,7 +314,7 @@ impl<'a> Roll<'a> {
                     in_words(began.elapsed())
                 ))
                 .why("the command has not ended, and goes on")
-                .next("find out what it waits for; once it has ended, run the same `roll` again to go on"));
+                .next("find out what it waits for; once it has ended, run the same command again to go on"));
             }
             if renewed.elapsed() >= RENEWED_EVERY {
                 renewed = Instant::now();
@@ -311,36 +329,62 @@ impl<'a> Roll<'a> {
         Err(first.steps().iter().cloned().fold(failure.whys(others), Failure::next))
     }
 
-    /// Reads and converts the configuration of a broker.
-    async fn prepare(&self, id: NodeId) -> Result<Ready, Failure> {
+    /// Reads and converts the configuration of a broker, and looks at its machine if that is known.
+    async fn prepare(&self, id: NodeId) -> Result<Ready<'a>, Failure> {
         let before: BeforeRestart = self.controllers.ask(&Request::BeforeRestart { broker: id.0 }).await?;
-        let target = Target::new(id, &before);
-        target.insert(&self.order.restart)?;
-        let old = target.read_config(&self.order.config).await?;
-        let min_in_sync = old.min_in_sync();
-        if old.get("process.roles").is_some() {
-            // An interrupted restart has already replaced the file.
-            let refusals = refusals(old.written());
-            if !refusals.is_empty() {
-                return Err(not_started(id, refusals));
+        let (old, restarter) = match &self.access {
+            BrokerAccess::Commands { config, restart } => {
+                let target = Target::new(id, &before);
+                target.insert(restart)?;
+                (target.read_config(config).await?, Restarter::Command(target, restart.clone()))
             }
-            let remarks = vec!["the file is for KRaft mode already, and is used as it is".to_owned()];
-            return Ok(Ready { target, new: old.written().clone(), min_in_sync, remarks });
-        }
-        let checks = Checks {
-            kafka: self.order.kafka.as_deref(),
-            despite_differences: self.order.despite_differences,
-            is_elsewhere: true,
+            BrokerAccess::Machines(file) => {
+                let host = BrokerHost::read(file, id, before.host.as_deref()).await?;
+                (host.config().clone(), Restarter::Machine(Box::new(host), file))
+            }
         };
-        let Prepared { new, mut remarks } = prepare(id, &old, &before, checks).await?;
-        if !Disks::look(&old.log_dirs()).is_ok_and(|disks| disks.used.is_some()) {
-            remarks.push(
-                "the log directories were not looked at, because they are on another machine or can't be read: \
-                 `zk2kraft preflight --broker-config` does it there"
-                    .to_owned(),
-            );
+        let Prepared { new, mut remarks } = self.convert(id, &old, &before).await?;
+        match &restarter {
+            Restarter::Machine(host, file) => {
+                let port = file.controllers.port(Port::Own);
+                let addresses: Vec<_> = file.controllers.hosts.iter().map(|host| format!("{host}:{port}")).collect();
+                let mut facts = Facts::default();
+                facts.machines.push(host.inspect(Some(&new), &addresses).await.0);
+                let mut found = check(Stage::Restart, &facts);
+                found.retain(|it| it.severity == Severity::Blocker);
+                refuse(&found, &format!("broker {id} would not come back"))?;
+            }
+            Restarter::Command(..) if !Disks::look(&old.log_dirs()).is_ok_and(|disks| disks.used.is_some()) => remarks
+                .push(
+                    "the log directories were not looked at, because they are on another machine or can't be read: \
+                 `zk2kraft check --broker-config` does it there"
+                        .to_owned(),
+                ),
+            Restarter::Command(..) => {}
         }
-        Ok(Ready { target, new, min_in_sync, remarks })
+        Ok(Ready { id, restarter, new, min_in_sync: old.min_in_sync(), remarks })
+    }
+
+    async fn convert(&self, id: NodeId, old: &BrokerConfig, before: &BeforeRestart) -> Result<Prepared, Failure> {
+        if old.get("process.roles").is_none() {
+            let RollOrder { kafka, despite_differences, .. } = &self.order;
+            return prepare(
+                id,
+                old,
+                before,
+                Checks { kafka: kafka.as_deref(), despite_differences: *despite_differences, is_elsewhere: true },
+            )
+            .await;
+        }
+        // An interrupted restart has already replaced the file.
+        let refusals = refusals(old.written());
+        if !refusals.is_empty() {
+            return Err(not_started(id, refusals));
+        }
+        Ok(Prepared {
+            new: old.written().clone(),
+            remarks: vec!["the file is for KRaft mode already, and is used as it is".to_owned()],
+        })
     }
 
     async fn look(&self) -> Result<RollReport, Failure> {
@@ -363,12 +407,27 @@ impl<'a> Roll<'a> {
 }
 
 /// A broker that can be restarted now.
-struct Ready {
-    target: Target,
+struct Ready<'a> {
+    id: NodeId,
+    restarter: Restarter<'a>,
     /// Its new configuration, which may contain passwords.
     new: Properties,
     min_in_sync: Option<usize>,
     remarks: Vec<String>,
+}
+
+enum Restarter<'a> {
+    Command(Target, String),
+    Machine(Box<BrokerHost<'a>>, &'a MigrationFile),
+}
+
+impl Ready<'_> {
+    async fn restart(&self) -> Result<(), Failure> {
+        match &self.restarter {
+            Restarter::Command(target, command) => target.restart(command, &self.new).await,
+            Restarter::Machine(host, _) => host.restart_in_kraft_mode(&self.new).await,
+        }
+    }
 }
 
 fn are_back(roll: &RollReport, restarted: &BTreeSet<i32>) -> Result<bool, Failure> {

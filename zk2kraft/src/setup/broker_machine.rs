@@ -1,37 +1,39 @@
 //! Reads on a broker's machine how the broker is configured. It changes nothing there.
 
-use std::process::Stdio;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
 use kafka_config::jaas::{self, Sections};
 use kafka_config::{BrokerConfig, Properties};
-use tokio::io::AsyncWriteExt as _;
-use tokio::process::Command;
-use tokio::time::timeout;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
 
 use super::draft::CertificateStore;
-use super::migration_file::is_plain;
-
-/// A login with ssh can be slow.
-const DONE_WITHIN: Duration = Duration::from_secs(60);
+use crate::machine::{Machine, Script, ScriptOutput, encode, is_plain};
 
 const MAIN_CLASS: &str = "kafka.Kafka";
 const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
 
 /// A broker, as its machine shows it.
 pub(crate) struct BrokerMachine {
-    /// What runs a command there.
-    reach: String,
-    host: String,
+    pub(crate) machine: Machine,
+    /// Its process, if it runs.
+    pub(crate) process: Option<RunningBroker>,
     /// What its relative paths begin at.
     working_directory: Option<String>,
     /// The absolute path of its file.
     pub(crate) config_path: String,
     /// That file, with what its command line overrides.
     pub(crate) config: BrokerConfig,
-    /// Its JAAS file; empty if it has none, or does not run.
-    pub(crate) jaas: Sections,
+}
+
+/// The process of a broker.
+pub(crate) struct RunningBroker {
+    pub(crate) pid: u32,
+    /// Its words, each followed by a zero byte. They may contain passwords.
+    pub(crate) command_line: String,
+    /// The settings there.
+    pub(crate) overrides: Vec<(String, String)>,
 }
 
 /// A broker in the output of `ps`.
@@ -74,24 +76,23 @@ fn parse_command_line(text: &str) -> Option<BrokerOptions<'_>> {
 }
 
 impl BrokerMachine {
-    /// Finds the broker that runs on `host`, or the one with the file `config`, and reads its files.
+    /// Finds the broker that runs on a machine, or the one with the file `config`, and reads its file.
     ///
     /// # Errors
-    /// The machine can't be reached, has no such broker or several, or a file can't be read.
-    pub(crate) async fn read(reach: &str, host: &str, config: Option<&str>) -> Result<Self, Failure> {
-        if !is_plain(host, "._-@:") {
-            return Err(Failure::usage(format!("{host:?} is not the name of a machine")).next("check --broker"));
-        }
+    /// The machine can't be reached, has no such broker or several, or the file can't be read.
+    pub(crate) async fn read(machine: Machine, config: Option<&str>) -> Result<Self, Failure> {
+        let host = machine.host.clone();
         let mut machine = Self {
-            reach: reach.replace("{host}", host),
-            host: host.to_owned(),
+            machine,
+            process: None,
             working_directory: None,
             config_path: String::new(),
             config: Properties::new().into(),
-            jaas: Sections::new(),
         };
-        let processes = machine.run("ps -eww -o pid= -o args=", "").await?;
-        let processes = String::from_utf8_lossy(&processes);
+        let processes = machine
+            .run(shell_command!("all=$(ps -eww -o pid= -o args=); echo \"$all\" | emit processes"))
+            .await?
+            .text("processes");
         let mut brokers = find_brokers(&processes);
         brokers.retain(|broker| config.is_none_or(|path| path.ends_with(broker.config.trim_start_matches(['.', '/']))));
         let (path, process) = match (brokers.as_slice(), config) {
@@ -110,10 +111,13 @@ impl BrokerMachine {
         };
         let mut command_line = None;
         if let Some(BrokerProcess { pid, .. }) = process {
-            let bytes = machine.read_file(&format!("/proc/{pid}/cmdline")).await?;
-            command_line = Some(String::from_utf8_lossy(&bytes).into_owned());
-            let directory = machine.run(&format!("readlink /proc/{pid}/cwd"), "").await;
-            machine.working_directory = directory.ok().map(|it| String::from_utf8_lossy(&it).trim().to_owned());
+            let reading = shell_command!(
+                "emit words </proc/{0}/cmdline; readlink /proc/{0}/cwd | emit directory",
+                pid.to_string()
+            );
+            let output = machine.run(reading).await?;
+            command_line = Some(output.text("words"));
+            machine.working_directory = Some(output.text("directory")).filter(|it| !it.is_empty());
         }
         machine.config_path = machine.locate(path)?;
         let file = Properties::from_latin1(&machine.read_file(path).await?)
@@ -125,18 +129,42 @@ impl BrokerMachine {
                 machine.unusable("the broker's command line", "after its file it has more than `--override KEY=VALUE`")
             })?;
         machine.config = options.overrides.iter().fold(file, |file, (key, value)| file.with(key, value)).into();
-        if let Some(path) = options.jaas {
-            let text = machine.read_file(path).await?;
-            machine.jaas =
-                jaas::parse_file(&String::from_utf8_lossy(&text)).map_err(|why| machine.unusable(path, &why))?;
-        }
+        let overrides = options.overrides.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
+        machine.process =
+            process.zip(command_line).map(|(it, command_line)| RunningBroker { pid: it.pid, command_line, overrides });
         Ok(machine)
     }
 
+    /// Its JAAS file; empty if it has none, or does not run.
+    ///
+    /// # Errors
+    /// That file can't be read.
+    pub(crate) async fn read_jaas(&self) -> Result<Sections, Failure> {
+        let Some(path) = self.process.as_ref().and_then(|it| parse_command_line(&it.command_line)?.jaas) else {
+            return Ok(Sections::new());
+        };
+        jaas::parse_file(&String::from_utf8_lossy(&self.read_file(path).await?))
+            .map_err(|why| self.unusable(path, &why))
+    }
+
+    /// The service in whose control group it runs, with the output of `systemctl cat` for it.
+    pub(crate) async fn read_service(&self) -> Option<(String, String)> {
+        let groups = self.read_file(&format!("/proc/{}/cgroup", self.process.as_ref()?.pid)).await.ok()?;
+        let groups = String::from_utf8_lossy(&groups);
+        let name = groups.split(['/', '\n']).rfind(|it| it.ends_with(".service") && is_plain(it, "._-@"))?;
+        let unit = self.run(shell_command!("systemctl cat {} | emit unit", name)).await.ok()?.text("unit");
+        Some((name.trim_end_matches(".service").to_owned(), unit))
+    }
+
+    /// The absolute path for one in its file.
+    pub(crate) fn resolve(&self, path: &Path) -> PathBuf {
+        Path::new(self.working_directory.as_deref().unwrap_or("/")).join(path)
+    }
+
     fn unusable(&self, path: &str, why: &str) -> Failure {
-        Failure::failed(format!("{path} on {} can't be used", self.host))
+        Failure::failed(format!("{path} on {} can't be used", self.machine.host))
             .why(why)
-            .next("name another broker in --broker")
+            .next("correct that, or name another broker")
     }
 
     /// The absolute path for one that the broker was given.
@@ -152,13 +180,18 @@ impl BrokerMachine {
     }
 
     async fn read_file(&self, path: &str) -> Result<Vec<u8>, Failure> {
-        self.run(&format!("cat {}", self.locate(path)?), "").await
+        Ok(self
+            .run(shell_command!("emit file <{}", self.locate(path)?))
+            .await?
+            .bytes("file")
+            .unwrap_or_default()
+            .to_vec())
     }
 
     /// Whether the folder has a release of Kafka.
     pub(crate) async fn has_release(&self, folder: &str) -> bool {
         let Ok(script) = self.locate(&format!("{folder}/bin/kafka-server-start.sh")) else { return false };
-        self.run(&format!("test -x {script}"), "").await.is_ok()
+        self.run(shell_command!("test -x {}", script)).await.is_ok()
     }
 
     /// The certificates in one of the broker's stores, as PEM. Its keys stay where they are, unless that is a PEM file too.
@@ -171,8 +204,13 @@ impl BrokerMachine {
             CertificateStore::Pem(path) => (path.as_str(), self.read_file(path).await?),
             CertificateStore::Java { path, password } => {
                 // The password goes through the standard input, because other users can see a command line.
-                let command = format!("keytool -list -rfc -keystore {}", self.locate(path)?);
-                (path.as_str(), self.run(&command, &format!("{}\n", password.expose())).await?)
+                let password = encode(format!("{}\n", password.expose()));
+                let listing = shell_command!(
+                    "all=$(decode {} | keytool -list -rfc -keystore {}); echo \"$all\" | emit list",
+                    password,
+                    self.locate(path)?
+                );
+                (path.as_str(), self.run(listing).await?.text("list").into_bytes())
             }
         };
         Some(select_certificates(&String::from_utf8_lossy(&text)))
@@ -180,38 +218,8 @@ impl BrokerMachine {
             .ok_or_else(|| self.unusable(name, "it has no certificate"))
     }
 
-    /// Runs a command there, and returns its output.
-    async fn run(&self, command: &str, input: &str) -> Result<Vec<u8>, Failure> {
-        let command = format!("{} {command}", self.reach);
-        let failed = |why: String| {
-            Failure::failed(format!("a command on {} has failed", self.host))
-                .why(why)
-                .next(format!("make it work without a password, or change --reach: {command}"))
-        };
-        let running = async {
-            let mut shell = Command::new("sh");
-            shell
-                .args(["-c", &command])
-                .kill_on_drop(true)
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::piped());
-            let mut child = shell.spawn()?;
-            if let Some(mut stdin) = child.stdin.take() {
-                // The command may have ended without reading it.
-                drop(stdin.write_all(input.as_bytes()).await);
-            }
-            child.wait_with_output().await
-        };
-        let output = timeout(DONE_WITHIN, running)
-            .await
-            .map_err(|_| failed(format!("it took longer than {} s", DONE_WITHIN.as_secs())))?;
-        let output = output.map_err(|error| failed(error.to_string()))?;
-        if output.status.success() {
-            return Ok(output.stdout);
-        }
-        let said = String::from_utf8_lossy(&output.stderr);
-        Err(failed(format!("it ended with {}", output.status)).whys(said.trim().lines().map(str::to_owned)))
+    async fn run(&self, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        self.machine.run(&Script::new("").then(command)).await
     }
 }
 
@@ -266,7 +274,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (file, planted) = (folder.path().join("server.properties"), folder.path().join("planted"));
         std::fs::write(&file, "broker.id=4").unwrap();
-        let machine = BrokerMachine::read("env HOST={host}", "b1", file.to_str()).await.unwrap();
+        let machine = BrokerMachine::read(Machine::new("env HOST={host}", "b1").unwrap(), file.to_str()).await.unwrap();
         assert_eq!(machine.config.get("broker.id"), Some("4"));
         let store = CertificateStore::Pem(format!("/a;touch {}", planted.display()));
         assert!(machine.read_certificates(&store).await.is_err() && !planted.exists());

@@ -1,13 +1,11 @@
 //! Derives the file of each controller from `zk2kraft.toml`.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use kafka_config::Properties;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use metadata_core::id::NodeId;
-use metadata_core::shell_command;
 
 use super::migration_file::{MigrationFile, Port};
 
@@ -77,19 +75,6 @@ impl MigrationFile {
         file
     }
 
-    /// The commands that bring the folders in `rendered` to their machines, and start the controllers there.
-    pub(crate) fn start_commands(&self, rendered: &Path) -> Vec<String> {
-        let commands = |(id, host): (NodeId, &str)| {
-            let reach = self.reach.replace("{host}", host);
-            let pack = shell_command!("tar -c -C {} --owner zk2kraft --group zk2kraft .", rendered.join(host));
-            [
-                format!("{pack} | {reach} tar -x --no-overwrite-dir -C {}", self.controllers.directory),
-                format!("{reach} systemctl enable --now zk2kraft@{id}"),
-            ]
-        };
-        self.controllers.members().flat_map(commands).collect()
-    }
-
     /// The brokers' listeners that the controllers stand in for, each with its port.
     pub(crate) fn relays(&self) -> impl Iterator<Item = (&String, u16)> {
         let (between, ports) = (&self.brokers.inter_broker_listener, &self.controllers);
@@ -127,7 +112,7 @@ mod tests {
             [peer_listener, metrics_listener, between, listener, clients],
             [0, 1, 2, 3, 4].map(|it| Some(format!("b:909{it}")))
         );
-        assert_eq!(data_dir.to_str(), Some("/var/lib/zk2kraft/3001"));
+        assert_eq!(data_dir.to_str(), Some("/var/lib/kafka-controller/3001"));
         assert!(matches!(quorum.peer_protocol, PeerProtocol::Tls { .. }));
         file.brokers.migration_mode = true;
         assert_eq!(file.relays().count(), 0);

@@ -344,7 +344,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Adds the settings that the controllers must share with these brokers. Where they disagree, `preflight` has the operator choose.
+    /// Adds the settings that the controllers must share with these brokers. Where they disagree, `check` has the operator choose.
     pub(crate) fn add_shared_settings(&mut self, brokers: &BrokerFacts, migration_mode: bool) {
         let in_file = ClusterSettings::of_file(self.broker.all());
         let mut all: Vec<_> = brokers.settings.values().cloned().collect();

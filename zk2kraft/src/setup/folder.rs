@@ -11,6 +11,7 @@ use controller::failure::Failure;
 use kafka_config::Properties;
 use kafka_config::controller_config::keys::CLIENT_PREFIX;
 use kafka_config::private_file::{PrivateFile, write_private};
+use metadata_core::id::NodeId;
 use nix::unistd::geteuid;
 
 use super::certificates::{certify_authority, certify_controller, generate_key, request_certificate};
@@ -29,6 +30,7 @@ const QUORUM_AUTHORITY_KEY: &str = "quorum-ca.key";
 const LOCAL_FILE: &str = "this-machine.properties";
 
 /// The folder of one migration.
+#[derive(Debug, Clone)]
 pub(crate) struct MigrationFolder {
     path: PathBuf,
 }
@@ -187,25 +189,44 @@ impl MigrationFolder {
         self.write_secret(LOCAL_FILE, &properties.text()).map(|()| self.secret(LOCAL_FILE))
     }
 
-    /// Writes a folder for each controller's machine into `target`, with what belongs into its `directory` there.
+    /// The files that belong on a controller's machine, each by its path there.
     ///
     /// # Errors
-    /// A file can't be read or written.
-    pub(crate) fn render(&self, file: &MigrationFile, target: &Path) -> Result<(), Failure> {
-        let secrets = self.secret_lines()?;
-        for member @ (id, host) in file.controllers.members() {
-            let (own, folder) =
-                (file.controller_file(member, &secrets, &file.controllers.directory), target.join(host));
-            create_private_dir(&folder)?;
-            for name in &own.needs {
-                let (from, to) = (self.secret(name), folder.join(name));
-                let bytes = fs::read(&from).map_err(|error| unreadable(&from, &error))?;
-                write_private(&to, bytes).map_err(Failure::unwritten(&to))?;
-            }
-            let path = folder.join(format!("{id}.properties"));
-            own.properties.write(&path).map_err(Failure::unwritten(&path))?;
+    /// A file can't be read.
+    pub(super) fn files_for(
+        &self,
+        file: &MigrationFile,
+        member: (NodeId, &str),
+    ) -> Result<BTreeMap<String, Vec<u8>>, Failure> {
+        let directory = &file.controllers.directory;
+        let own = file.controller_file(member, &self.secret_lines()?, directory);
+        let mut files = BTreeMap::from([(file.controllers.own_file(member.0), own.properties.text().into_bytes())]);
+        for name in &own.needs {
+            let path = self.secret(name);
+            files.insert(format!("{directory}/{name}"), fs::read(&path).map_err(|error| unreadable(&path, &error))?);
         }
-        Ok(())
+        Ok(files)
+    }
+
+    /// A controller's file with the paths of this machine.
+    pub(super) fn local_file_of(&self, file: &MigrationFile, member: (NodeId, &str)) -> Result<Properties, Failure> {
+        Ok(file
+            .controller_file(member, &self.secret_lines()?, &self.path.join("secrets").display().to_string())
+            .properties)
+    }
+
+    /// Writes or replaces a page beside `zk2kraft.toml`.
+    pub(crate) fn write_page(&self, name: &str, text: &str) -> Result<(), Failure> {
+        write_private(&self.path.join(name), text).map_err(Failure::unwritten(&self.path.join(name)))
+    }
+
+    /// Keeps the lines of the controllers' audit logs that are not kept yet.
+    pub(crate) fn append_audit_log(&self, lines: &[u8]) -> Result<(), Failure> {
+        const NAME: &str = "audit.jsonl";
+        let kept = read_if_present(&self.path.join(NAME))?.unwrap_or_default();
+        let new: String =
+            String::from_utf8_lossy(lines).split_inclusive('\n').filter(|line| !kept.contains(line)).collect();
+        self.write_page(NAME, &(kept + &new))
     }
 }
 
@@ -261,8 +282,6 @@ fn explain_missing(name: &str, host: &str) -> (String, String) {
 
 #[cfg(all(test, feature = "tls"))]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
-
     use super::super::migration_file::tests::example;
     use super::*;
 
@@ -294,15 +313,11 @@ mod tests {
         missing.keys().for_each(|name| fs::write(folder.secret(name), "certificate").unwrap());
         assert!(local().get("zk2kraft.client.ssl.keystore.location").is_some());
         assert_eq!(kept(), before);
-        let target = temporary.path().join("out");
-        folder.render(&file, &target).unwrap();
-        let entries = fs::read_dir(target.join("b")).unwrap().map(Result::unwrap);
-        let modes: BTreeMap<_, _> = entries
-            .map(|it| (it.file_name().into_string().unwrap(), it.metadata().unwrap().permissions().mode() & 0o777))
-            .collect();
+        let paths: Vec<_> = folder.files_for(&file, (NodeId(3001), "b")).unwrap().into_keys().collect();
         assert_eq!(
-            modes,
-            ["3001.properties", "b-quorum.pem", "b.pem", "quorum-ca.pem"].map(|name| (name.to_owned(), 0o600)).into()
+            paths,
+            ["b-quorum.pem", "b.pem", "quorum-ca.pem", "zk2kraft-3001.properties"]
+                .map(|name| format!("/etc/kafka-controller/{name}"))
         );
 
         // A certificate from a new authority would be refused by the controllers that run.

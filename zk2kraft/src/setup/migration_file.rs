@@ -8,6 +8,8 @@ use metadata_core::id::NodeId;
 use serde::Deserialize;
 use toml::Value;
 
+use crate::machine::is_plain;
+
 /// The usual first of a controller's ports.
 pub(crate) const FIRST_PORT: u16 = 9090;
 
@@ -23,6 +25,8 @@ pub(crate) struct MigrationFile {
     pub(crate) reach: String,
     pub(crate) controllers: Controllers,
     pub(crate) brokers: Brokers,
+    #[serde(default)]
+    pub(crate) commands: Commands,
     /// More lines for each controller's file.
     #[serde(default)]
     pub(crate) settings: BTreeMap<String, Value>,
@@ -42,13 +46,36 @@ pub(crate) struct Controllers {
     pub(crate) directory: String,
     /// The parent of their data directories.
     pub(crate) data_directory: String,
+    /// Where this program is on their machines.
+    pub(crate) program: String,
+    /// The user as which they run, and Kafka's controllers after them.
+    pub(crate) user: String,
+}
+
+/// The operator's commands in place of systemd. Each runs on the server's machine, and does nothing if the server is in that state already.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Commands {
+    pub(crate) stop_broker: Option<String>,
+    /// With the new release.
+    pub(crate) start_broker: Option<String>,
+    /// With the release that it had before.
+    pub(crate) start_old_broker: Option<String>,
+    pub(crate) start_controller: Option<String>,
+    pub(crate) stop_controller: Option<String>,
+    pub(crate) start_kafka_controller: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Brokers {
-    /// The path of each broker's file.
+    /// The path of each broker's file, in which `{id}` stands for its id.
     pub(crate) config: String,
+    /// The name of their systemd service, likewise.
+    pub(crate) service: Option<String>,
+    /// The machines of those that `reach` does not find by the host at which other brokers do, by id.
+    #[serde(default)]
+    pub(crate) hosts: BTreeMap<String, String>,
     /// The folder of the release that they will run.
     pub(crate) release: String,
     /// Whether they get migration settings first. Then the controllers have no relays.
@@ -79,15 +106,17 @@ impl Controllers {
         listener: &str,
         protocol: SecurityProtocol,
     ) -> Self {
-        let (directory, data_directory) = ("/etc/zk2kraft".to_owned(), "/var/lib/zk2kraft".to_owned());
         Self {
             hosts,
             first_id,
             first_port,
             listener: listener.to_owned(),
             protocol: protocol.to_string(),
-            directory,
-            data_directory,
+            // Kafka's controllers stay in these places, so they are not named after us.
+            directory: "/etc/kafka-controller".to_owned(),
+            data_directory: "/var/lib/kafka-controller".to_owned(),
+            program: "/usr/local/libexec/zk2kraft".to_owned(),
+            user: "kafka".to_owned(),
         }
     }
 
@@ -100,16 +129,41 @@ impl Controllers {
         format!("{}/{id}", self.data_directory)
     }
 
+    /// The file from which our controller is started.
+    pub(crate) fn own_file(&self, id: NodeId) -> String {
+        format!("{}/zk2kraft-{id}.properties", self.directory)
+    }
+
+    /// The file from which Kafka's controller is started.
+    pub(crate) fn kafka_file(&self, id: NodeId) -> String {
+        format!("{}/controller-{id}.properties", self.directory)
+    }
+
     pub(crate) fn port(&self, port: Port) -> u16 {
         self.first_port.saturating_add(port as u16)
     }
 }
 
-/// Whether a name arrives as it is behind `ssh`, which has a second shell split the command, and can't be taken for an option.
-pub(super) fn is_plain(text: &str, allowed: &str) -> bool {
-    !text.is_empty()
-        && !text.starts_with('-')
-        && text.chars().all(|it| it.is_ascii_alphanumeric() || allowed.contains(it))
+/// What `{id}`, `{config}`, `{release}`, `{program}` and `{user}` stand for in a command or a service.
+pub(crate) struct Placeholders<'a> {
+    pub(crate) file: &'a MigrationFile,
+    pub(crate) id: NodeId,
+    /// The path of the server's file.
+    pub(crate) config: &'a str,
+}
+
+impl Placeholders<'_> {
+    /// Every value is plain, so none is quoted.
+    pub(crate) fn insert(&self, text: &str) -> String {
+        let Self { file: MigrationFile { controllers, brokers, .. }, id, config } = self;
+        let values = [
+            ("{config}", *config),
+            ("{release}", &brokers.release),
+            ("{program}", &controllers.program),
+            ("{user}", &controllers.user),
+        ];
+        values.iter().fold(text.replace("{id}", &id.to_string()), |text, (name, value)| text.replace(name, value))
+    }
 }
 
 impl MigrationFile {
@@ -137,11 +191,41 @@ impl MigrationFile {
         let paths = [
             ("controllers.directory", &controllers.directory),
             ("controllers.data_directory", &controllers.data_directory),
-            ("brokers.config", &brokers.config),
+            ("controllers.program", &controllers.program),
+            ("brokers.config", &brokers.config.replace("{id}", "0")),
             ("brokers.release", &brokers.release),
         ];
         if let Some((key, _)) = paths.iter().find(|(_, path)| !path.starts_with('/') || !is_plain(path, "/._-+@")) {
             return Err(format!("{key}: write an absolute path of letters, digits and /._-+@"));
+        }
+        let service = brokers.service.as_ref().map(|it| ("brokers.service", it.replace("{id}", "0")));
+        if let Some((key, _)) = service
+            .into_iter()
+            .chain([("controllers.user", controllers.user.clone())])
+            .find(|(_, name)| !is_plain(name, "._-@"))
+        {
+            return Err(format!("{key}: write a name of letters, digits and ._-@"));
+        }
+        let Commands {
+            stop_broker,
+            start_broker,
+            start_old_broker,
+            start_controller,
+            stop_controller,
+            start_kafka_controller,
+        } = &self.commands;
+        for (names, group) in [
+            ("stop_broker, start_broker and start_old_broker", [stop_broker, start_broker, start_old_broker]),
+            (
+                "start_controller, stop_controller and start_kafka_controller",
+                [start_controller, stop_controller, start_kafka_controller],
+            ),
+        ] {
+            if group.iter().any(|it| it.is_some())
+                && !group.iter().all(|it| it.as_ref().is_some_and(|it| !it.contains('\n')))
+            {
+                return Err(format!("commands: give all of {names} or none, each on one line"));
+            }
         }
         if !self.reach.contains("{host}") {
             return Err("reach: it must contain {host}, as in \"ssh {host} sudo\"".to_owned());
@@ -169,6 +253,12 @@ impl MigrationFile {
             )),
             None => Ok(()),
         }
+    }
+
+    /// The `host:port` of each of ZooKeeper's servers.
+    pub(crate) fn zookeeper_servers(&self) -> Vec<String> {
+        let servers = self.zookeeper.split('/').next().unwrap_or_default().split(',').map(str::trim);
+        servers.map(|it| if it.contains(':') { it.to_owned() } else { format!("{it}:2181") }).collect()
     }
 
     /// The failure if `who` belongs to the cluster `other`.
@@ -222,10 +312,14 @@ listener = {}
 protocol = {}
 directory = {}
 data_directory = {}
+# zk2kraft is copied there, and removed at the end.
+program = {}
+# It is created if it does not exist.
+user = {}
 
 [brokers]
 config = {}
-release = {}
+{}release = {}
 {}inter_broker_listener = {}
 # The controllers stand in for these.
 listeners = {{ {} }}
@@ -243,7 +337,10 @@ listeners = {{ {} }}
             quoted(&controllers.protocol),
             quoted(&controllers.directory),
             quoted(&controllers.data_directory),
+            quoted(&controllers.program),
+            quoted(&controllers.user),
             quoted(&brokers.config),
+            brokers.service.as_ref().map(|it| format!("service = {}\n", quoted(it))).unwrap_or_default(),
             quoted(&brokers.release),
             if brokers.migration_mode { "migration_mode = true\n" } else { "" },
             quoted(&brokers.inter_broker_listener),
@@ -253,10 +350,10 @@ listeners = {{ {} }}
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    pub(in crate::setup) fn example() -> MigrationFile {
+    pub(crate) fn example() -> MigrationFile {
         let listeners =
             [("CLIENTS", "SASL_SSL"), ("INTERNAL", "PLAINTEXT")].map(|(name, it)| (name.to_owned(), it.to_owned()));
         MigrationFile {
@@ -272,11 +369,14 @@ pub(super) mod tests {
             ),
             brokers: Brokers {
                 config: "/etc/kafka/server.properties".into(),
+                service: Some("kafka".into()),
+                hosts: BTreeMap::new(),
                 release: "/opt/kafka_2.13-4.4.0".into(),
                 migration_mode: false,
                 inter_broker_listener: "INTERNAL".into(),
                 listeners: listeners.into(),
             },
+            commands: Commands::default(),
             settings: [("num.partitions".to_owned(), "4".into())].into(),
         }
     }
@@ -298,8 +398,10 @@ pub(super) mod tests {
             ("\"a\", \"b\", \"c\"", "\"a\", \"b\", \"a\"", "controllers.hosts: name an odd number"),
             ("\"a\", ", "\"-oProxyCommand\", ", "is not a host name"),
             ("\"a\", ", "\"../a\", ", "is not a host name"),
-            ("/var/lib/zk2kraft", "/var/lib/my log", "controllers.data_directory"),
+            ("/var/lib/kafka-controller", "/var/lib/my log", "controllers.data_directory"),
             ("\"ssh {host} sudo", "\"ssh sudo", "reach"),
+            ("service = \"kafka", "service = \"a; b", "brokers.service"),
+            ("[settings]", "[commands]\nstop_broker = \"x\"\n[settings]", "give all of stop_broker"),
             ("9090", "65533", "controllers.first_port"),
             ("first_id", "frist_id", "line 13: unknown field `frist_id`"),
             ("\"INTERNAL\" = ", "\"OTHER\" = ", "it lacks INTERNAL"),

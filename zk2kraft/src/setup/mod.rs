@@ -2,7 +2,7 @@
 //!
 //! - `migration_file` is that file, and `controller_file` derives each controller's own from it;
 //! - `broker_machine` reads how a broker is configured, and `draft` concludes what the controllers need. `certificates` makes theirs;
-//! - `folder` keeps all this on disk, and finds it for the other verbs.
+//! - `folder` keeps all this on disk, and `whole` is the [`Setup`] that other verbs work with.
 
 mod broker_machine;
 mod certificates;
@@ -10,8 +10,12 @@ mod controller_file;
 mod draft;
 mod folder;
 mod migration_file;
+mod whole;
 
 pub(crate) use self::broker_machine::BrokerMachine;
 pub(crate) use self::draft::Draft;
 pub(crate) use self::folder::{FILE_NAME, MigrationFolder};
-pub(crate) use self::migration_file::{Brokers, Controllers, FIRST_PORT, MigrationFile, Port};
+#[cfg(test)]
+pub(crate) use self::migration_file::tests::example as example_file;
+pub(crate) use self::migration_file::{Brokers, Commands, Controllers, FIRST_PORT, MigrationFile, Placeholders, Port};
+pub(crate) use self::whole::Setup;

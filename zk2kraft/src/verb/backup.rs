@@ -1,4 +1,4 @@
-//! `zk2kraft backup`: saves Kafka's part of a ZooKeeper to a file.
+//! `zk2kraft tool backup`: saves Kafka's part of a ZooKeeper to a file.
 
 use std::path::PathBuf;
 

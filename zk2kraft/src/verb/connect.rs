@@ -1,4 +1,4 @@
-//! `zk2kraft connect`: the other end of a verb that runs on another machine.
+//! `zk2kraft tool connect`: the other end of a verb that runs on another machine.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use controller::control;
 use controller::failure::Failure;
 use tokio::io::{AsyncWriteExt as _, copy, stdin, stdout};
+
+use tokio::net::UnixStream;
 
 use crate::cli::{Outcome, VerbResult};
 
@@ -16,7 +18,7 @@ pub struct Args {
     data_dir: PathBuf,
 }
 
-/// The directory itself, or those in it: as a service, a controller has a folder below /var/lib/zk2kraft that is named
+/// The directory itself, or those in it: as a service, a controller has a folder that is named
 /// after its id.
 fn candidates(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let is_data_dir = |dir: &Path| if dir.is_dir() { dir.join("meta.properties").try_exists() } else { Ok(false) };
@@ -38,8 +40,7 @@ fn candidates(dir: &Path) -> io::Result<Vec<PathBuf>> {
     unreadable.filter(|_| found.is_empty()).map_or(Ok(found), Err)
 }
 
-/// Connects standard input and output with the controller's socket, until either side ends.
-pub(crate) async fn run(args: Args) -> VerbResult {
+async fn open(args: &Args) -> Result<UnixStream, Failure> {
     let there = args.data_dir.display();
     let candidates = candidates(&args.data_dir).map_err(|error| {
         Failure::failed(format!("{there} can't be looked at"))
@@ -50,19 +51,30 @@ pub(crate) async fn run(args: Args) -> VerbResult {
     for dir in candidates {
         running.extend(control::connect(&dir).await?);
     }
-    let stream = match (running.pop(), running.is_empty()) {
-        (Some(stream), true) => stream,
-        (None, _) => {
-            return Err(Failure::failed(format!("no controller runs in {there}"))
-                .next("start it with `zk2kraft controller FILE`"));
-        }
+    match (running.pop(), running.is_empty()) {
+        (Some(stream), true) => Ok(stream),
+        (None, _) => Err(Failure::failed(format!("no controller runs in {there}"))
+            .next("`zk2kraft migrate` starts those of zk2kraft.toml")),
         (Some(_), false) => {
-            return Err(Failure::usage(format!("several controllers run in {there}")).next("name the directory of one"));
+            Err(Failure::usage(format!("several controllers run in {there}")).next("name the directory of one"))
+        }
+    }
+}
+
+/// Connects standard input and output with the controller's socket, until either side ends.
+pub(crate) async fn run(args: Args) -> VerbResult {
+    let lost = |error| Failure::failed("the connection broke").because(&error);
+    let (mut input, mut output) = (stdin(), stdout());
+    let stream = match open(&args).await {
+        Ok(stream) => stream,
+        Err(failure) => {
+            // The verb at the other end reads it as an answer.
+            let what = failure.to_string();
+            output.write_all(&control::failure_line(failure)?).await.and(output.flush().await).map_err(lost)?;
+            return Err(Failure::failed(what));
         }
     };
     let (mut answers, mut requests) = stream.into_split();
-    let (mut input, mut output) = (stdin(), stdout());
-    let lost = |error| Failure::failed("the connection broke").because(&error);
     tokio::select! {
         ended = copy(&mut answers, &mut output) => ended.map_err(lost)?,
         ended = copy(&mut input, &mut requests) => ended.map_err(lost)?,
@@ -82,7 +94,7 @@ mod on_files {
     #[tokio::test]
     async fn a_directory_that_can_not_be_looked_at_is_not_reported_as_one_without_a_controller() {
         let outer = tempfile::tempdir().unwrap();
-        let refusal = async || run(Args { data_dir: outer.path().to_owned() }).await.unwrap_err().what().to_owned();
+        let refusal = async || open(&Args { data_dir: outer.path().to_owned() }).await.unwrap_err().what().to_owned();
         assert!(refusal().await.starts_with("no controller runs in"));
 
         let [closed, open] = ["3000", "3001"].map(|name| outer.path().join(name));

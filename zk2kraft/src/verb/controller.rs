@@ -1,4 +1,4 @@
-//! `zk2kraft controller`: runs a controller in the foreground.
+//! `zk2kraft step controller`: runs a controller in the foreground.
 
 use std::path::{Path, PathBuf};
 use std::pin::pin;

@@ -1,4 +1,4 @@
-//! `zk2kraft dump-log`: every batch and record of a metadata log, as JSON.
+//! `zk2kraft tool dump-log`: every batch and record of a metadata log, as JSON.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};

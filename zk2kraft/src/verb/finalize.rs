@@ -1,19 +1,19 @@
-//! `zk2kraft finalize`: the migration's last step.
+//! `zk2kraft step finalize`: the migration's last step.
 
-use std::io::{IsTerminal as _, stdin};
 use std::path::Path;
 use std::sync::Arc;
 
 use controller::audit::{AuditLog, operator};
 use controller::control::Request;
-use controller::failure::{Failure, blocking};
-use controller::{Controller, ControllerOptions, DataDir, FinalizeChecks, FinalizeReport, LogOnDisk, look_first};
+use controller::failure::Failure;
+use controller::{Controller, ControllerOptions, DataDir, FinalizeReport, LogOnDisk, look_first};
 use metadata_core::record::ZkMigrationState;
 
 use super::directory;
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs};
+use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs, confirm};
 use crate::fleet::{Asked, ControllersArgs};
 use crate::follow::{Followed, Until, follow};
+use crate::migrate::describe_finalization;
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -43,7 +43,11 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let interrupt = Interrupt::listen()?;
     let mut report = attempt(&args, !args.yes, &interrupt, shell).await?;
     if let Some(checked) = &report.checked {
-        let lines = foretold(checked, args.despite_brokers);
+        let mut lines = describe_finalization(checked);
+        lines.extend(
+            args.despite_brokers
+                .then(|| "WARNING: brokers that are not in KRaft mode will no longer get any metadata".to_owned()),
+        );
         if args.dry_run {
             let outcome = lines.into_iter().fold(Outcome::done(), Outcome::say);
             return Ok(outcome
@@ -51,7 +55,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
                 .fields(crate::cli::fields_of(&report)));
         }
         lines.iter().for_each(|line| shell.note(line));
-        interrupt.unless_requested(confirm(shell)).await?;
+        interrupt.unless_requested(confirm("Type yes to finalize it:", "nothing was finalized", shell)).await?;
         // Everything is checked again, because the question may have been on the screen for an hour.
         report = attempt(&args, false, &interrupt, shell).await?;
     }
@@ -61,31 +65,6 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         .say("ZooKeeper is no longer written to and can be shut down. This cannot be undone.");
     let fields = crate::cli::fields_of(&report);
     Ok(outcome.fields(fields))
-}
-
-fn foretold(checked: &FinalizeChecks, despite_brokers: bool) -> Vec<String> {
-    let FinalizeChecks { cluster_id, zookeeper, compared, modes, out_of_step } = checked;
-    let mut lines = vec![format!("The migration of cluster {cluster_id} can be finalized:")];
-    lines.extend(modes.line().map(|brokers| format!("  {brokers}")));
-    lines.push(format!("  {compared} znodes were compared with the log, and none differs"));
-    lines.extend(out_of_step.iter().map(|why| format!("  WARNING: {why}")));
-    if despite_brokers {
-        lines.push("  WARNING: brokers that are not in KRaft mode will no longer get any metadata".to_owned());
-    }
-    lines.push(format!("Afterwards ZooKeeper at {zookeeper} is no longer written to, and you can't roll back."));
-    lines
-}
-
-async fn confirm(shell: &Shell) -> Result<(), Failure> {
-    const NOT_DONE: &str = "nothing was finalized";
-    if !stdin().is_terminal() {
-        return Err(Failure::usage(NOT_DONE).why("there is no terminal to ask for confirmation").next("add --yes"));
-    }
-    shell.note("Type yes to finalize it:");
-    match blocking(NOT_DONE, || Ok(stdin().lines().next())).await? {
-        Some(Ok(answer)) if answer.trim() == "yes" => Ok(()),
-        _ => Err(Failure::failed(NOT_DONE).why("the answer was not yes").next("run this again when you are ready")),
-    }
 }
 
 /// Finalizes the migration, or only checks that it can be.

@@ -1,18 +1,11 @@
-//! `zk2kraft go`: takes over brokers that run without migration settings.
-
-use std::time::Duration;
+//! `zk2kraft step go`: takes over brokers that run without migration settings.
 
 use controller::control::Request;
-use controller::failure::Exit;
 use controller::words::counted;
-use controller::{GoOrder, GoReport, HealthReport};
-use tokio::time::{Instant, sleep};
+use controller::{GoOrder, GoReport};
 
 use crate::cli::{Outcome, Shell, VerbResult};
-use crate::fleet::{ControllersArgs, Place};
-
-/// How long an election may take.
-const ELECTED_WITHIN: Duration = Duration::from_secs(30);
+use crate::fleet::{ControllersArgs, describe_warnings};
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -37,21 +30,7 @@ pub(crate) async fn run(args: Args, _shell: &Shell) -> VerbResult {
     let Args { controllers, within, trial, without_broker, dry_run } = args;
     let order = GoOrder { within_seconds: within, trial_seconds: trial, without: without_broker.into_iter().collect() };
     let request = if dry_run { Request::CheckGo { without: order.without } } else { Request::Go { order } };
-    let mut leader = match controllers.leader().await {
-        // An election may be under way.
-        Err(none) if none.exit() == Exit::Blocked => next_leader(&controllers, None).await.ok_or(none)?,
-        leader => leader?,
-    };
-    let report = loop {
-        let answer = leader.ask::<GoReport>(&request).await;
-        // The next leader continues by itself, and has the result. A refusal is a result, too.
-        let unanswered = matches!(&answer, Err(failure) if failure.exit() != Exit::Blocked);
-        let next = if unanswered { next_leader(&controllers, Some(&leader)).await } else { None };
-        match (answer, next) {
-            (Err(_), Some(next)) => leader = next,
-            (answer, _) => break answer?,
-        }
-    };
+    let report = controllers.go(&request).await?;
     let outcome = if dry_run { foretold(&report, within) } else { told(&report, trial) };
     Ok(outcome.fields(crate::cli::fields_of(&report)).field("dry_run", dry_run))
 }
@@ -66,11 +45,7 @@ fn foretold(report: &GoReport, within: u64) -> Outcome {
         .say("  1. take the controller role in ZooKeeper from the broker that has it,")
         .say("  2. copy the metadata into their log, and from then on write every change to both,")
         .say(format!("  3. give the role back, unless every broker shows within {within} s that it works with them."));
-    let listeners = report.without_controller.iter().map(|listener| {
-        format!("clients at {listener} won't be able to create or delete topics until a broker runs in KRaft mode: see zk2kraft.relay.* in docs/cli/controller.md")
-    });
-    let warnings = report.out_of_step.iter().cloned().chain(left_out(report)).chain(listeners);
-    warnings.fold(outcome, |outcome, why| outcome.say(format!("WARNING: {why}"))).say("Nothing was written.")
+    describe_warnings(report).fold(outcome, Outcome::say).say("Nothing was written.")
 }
 
 /// A warning for each broker that has proved nothing.
@@ -97,7 +72,7 @@ fn told(report: &GoReport, trial: Option<u64>) -> Outcome {
         let controller = report.given_back_to.map_or_else(String::new, |id| format!(": broker {id} is the controller"));
         let outcome = Outcome::done().say(format!("{proved} worked with the new controllers for {seconds} s"));
         return warnings.fold(outcome, Outcome::say)
-            .say(format!("They have their own controller again{controller}. To take them over for good, start the controllers again with the same command, then run `zk2kraft go` without --trial."));
+            .say(format!("They have their own controller again{controller}. To take them over for good, start the controllers again with the same command, then run `zk2kraft step go` without --trial."));
     }
     let work = if report.brokers.len() > 1 { "work" } else { "works" };
     let outcome = Outcome::done().say(format!(
@@ -105,7 +80,7 @@ fn told(report: &GoReport, trial: Option<u64>) -> Outcome {
     ));
     let outcome = warnings
         .fold(outcome, Outcome::say)
-        .say("Restart each broker once, into KRaft mode: `zk2kraft roll` does it for all of them.");
+        .say("Restart each broker once, into KRaft mode: `zk2kraft step roll` does it for all of them.");
     let outcome = report.out_of_step.iter().fold(outcome, |outcome, why| outcome.say(format!("WARNING: {why}")));
     match report.without_controller.iter().map(String::as_str).collect::<Vec<_>>().join(", ") {
         listeners if listeners.is_empty() => outcome,
@@ -113,18 +88,4 @@ fn told(report: &GoReport, trial: Option<u64>) -> Outcome {
             "Restart the first one now: until it is back, clients at {listeners} can't create or delete topics, add partitions, or move them."
         )),
     }
-}
-
-/// The leader, if one other than `before` is elected in time.
-async fn next_leader(controllers: &ControllersArgs, before: Option<&Place>) -> Option<Place> {
-    let deadline = Instant::now() + ELECTED_WITHIN;
-    while Instant::now() < deadline {
-        match controllers.leader().await {
-            Ok(leader) if Some(&leader) != before => return Some(leader),
-            // It is still the leader, and has already answered.
-            Ok(leader) if leader.ask::<HealthReport>(&Request::Health).await.is_ok() => return None,
-            _ => sleep(Duration::from_secs(1)).await,
-        }
-    }
-    None
 }

@@ -1,4 +1,4 @@
-//! `zk2kraft hand-over`: Apache Kafka's own controllers take over.
+//! `zk2kraft step hand-over`: Apache Kafka's own controllers take over.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -166,7 +166,7 @@ fn conclude(report: &HandOverReport) -> Outcome {
     }
     if !report.left_behind.is_empty() {
         outcome = outcome.say(format!(
-            "unreachable: controllers {}; leave them stopped until Kafka's controllers have taken over, then run `zk2kraft hand-over --left-behind \
+            "unreachable: controllers {}; leave them stopped until Kafka's controllers have taken over, then run `zk2kraft step hand-over --left-behind \
              --data-dir DIR` there, and start Kafka on it as on the others",
             ids(&report.left_behind)
         ));

@@ -6,12 +6,18 @@ use std::path::{Path, PathBuf};
 use checks::Facts;
 use controller::failure::Failure;
 use controller::words::counted;
-use controller::{describe_controllers, fresh_bytes, read_client_security};
+use controller::{create_private_dir, describe_controllers, fresh_bytes, read_client_security};
 use kafka_config::controller_config::QuorumConfig;
 
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, unusable_file};
+use kafka_config::private_file::write_private;
+
+use crate::hosts::{controller_unit, find_start_script};
+use crate::machine::Machine;
 use crate::preflight::{Cluster, gather_from_brokers, read_dynamic_configs};
-use crate::setup::{BrokerMachine, Brokers, Controllers, Draft, FILE_NAME, FIRST_PORT, MigrationFile, MigrationFolder};
+use crate::setup::{
+    BrokerMachine, Brokers, Commands, Controllers, Draft, FILE_NAME, FIRST_PORT, MigrationFile, MigrationFolder, Setup,
+};
 
 /// The first of the controllers' ports if one shares its machine with a broker, which may have 9092.
 const FIRST_PORT_BESIDE_BROKER: u16 = 19090;
@@ -56,8 +62,7 @@ pub struct Args {
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let folder = MigrationFolder::here()?;
     match (&args.render, folder.read()?) {
-        (Some(target), Some(file)) => render(&folder, &file, target),
-        (Some(_), None) => Err(Failure::usage(format!("there is no {FILE_NAME} in this folder")).next("run `zk2kraft init` without --render first")),
+        (Some(target), _) => render(&Setup::require()?, target),
         (None, Some(file)) => Err(Failure::blocked(format!("this folder has the {FILE_NAME} of cluster {} already", file.cluster))
             .next("use one folder for each cluster")
             .next("to write it again, delete it, but keep the folder secrets: controllers may run with its keys and passwords")),
@@ -67,12 +72,18 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
 
 async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -> VerbResult {
     let (host, release) = (args.broker.unwrap_or_default(), args.kafka.unwrap_or_default());
-    let machine = BrokerMachine::read(&args.reach, &host, args.broker_config.as_deref()).await?;
+    let machine = BrokerMachine::read(Machine::new(&args.reach, &host)?, args.broker_config.as_deref()).await?;
     let zookeeper = machine.config.get("zookeeper.connect").ok_or_else(|| {
         Failure::failed(format!("{} on {host} has no zookeeper.connect", machine.config_path))
             .next("name a broker that runs on ZooKeeper")
     })?;
-    let mut draft = Draft::of(&machine.config, &machine.jaas);
+    let jaas = machine.read_jaas().await?;
+    let mut draft = Draft::of(&machine.config, &jaas);
+    let service =
+        machine.read_service().await.filter(|(_, unit)| find_start_script(unit).is_some()).map(|(name, _)| name);
+    if service.is_none() {
+        draft.notes.push(format!("no systemd service has started the broker with kafka-server-start.sh: add commands to {FILE_NAME}, as in docs/cli/migrate.md"));
+    }
     let mut file = MigrationFile {
         cluster: String::new(),
         zookeeper: args.zookeeper.unwrap_or_else(|| zookeeper.to_owned()),
@@ -86,11 +97,14 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
         ),
         brokers: Brokers {
             config: machine.config_path.clone(),
+            service,
+            hosts: BTreeMap::new(),
             release: release.trim_end_matches('/').to_owned(),
             migration_mode: args.migration_mode,
             inter_broker_listener: draft.inter_broker_listener(),
             listeners: draft.listeners.iter().map(|(name, protocol)| (name.clone(), protocol.to_string())).collect(),
         },
+        commands: Commands::default(),
         settings: BTreeMap::new(),
     };
     file.validate().map_err(|why| {
@@ -128,8 +142,7 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
     let (asked, all) = (facts.brokers.settings.len(), facts.brokers.running.len());
     if asked < all {
         draft.notes.push(
-            "not every broker could be asked for its settings: `zk2kraft preflight` says why, and compares them"
-                .to_owned(),
+            "not every broker could be asked for its settings: `zk2kraft check` says why, and compares them".to_owned(),
         );
     }
     let outcome = Outcome::done()
@@ -140,11 +153,8 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
         .iter()
         .map(|note| format!("note: {note}"))
         .chain(list_missing(&missing).map(|it| format!("missing: {it}")));
-    let next = if missing.is_empty() {
-        "next: zk2kraft preflight"
-    } else {
-        "next: add what is missing, then run zk2kraft preflight"
-    };
+    let next =
+        if missing.is_empty() { "next: zk2kraft check" } else { "next: add what is missing, then run zk2kraft check" };
     let outcome = lines.fold(outcome, Outcome::say).say(next);
     Ok(outcome
         .field("cluster_id", &file.cluster)
@@ -240,19 +250,25 @@ fn list_missing(missing: &BTreeMap<String, String>) -> impl Iterator<Item = Stri
     missing.iter().map(|(name, how)| format!("secrets/{name}: {how}"))
 }
 
-fn render(folder: &MigrationFolder, file: &MigrationFile, target: &Path) -> VerbResult {
-    let missing = folder.complete_secrets(file)?;
-    if !missing.is_empty() {
-        let failure = Failure::blocked("files are missing that only you can supply").whys(list_missing(&missing));
-        return Err(failure.next("add them, then run the same command again").field("missing", &missing));
+fn render(setup: &Setup, target: &Path) -> VerbResult {
+    let Setup { file, .. } = setup;
+    for (id, host) in file.controllers.members() {
+        let (mut files, folder, (name, unit)) = (setup.files_for(id)?, target.join(host), controller_unit(file, id));
+        files.insert(name, unit.into_bytes());
+        create_private_dir(&folder)?;
+        for (path, bytes) in files {
+            let path = folder.join(path.rsplit('/').next().unwrap_or_default());
+            write_private(&path, bytes).map_err(Failure::unwritten(&path))?;
+        }
     }
-    folder.render(file, target)?;
-    let outcome = Outcome::done().say(format!(
-        "wrote a folder for each machine into {}; they have secrets, so delete them afterwards",
-        target.display()
-    ));
-    let outcome =
-        outcome.say("with the package installed there (docs/install.md), these commands start the controllers:");
-    let commands = file.start_commands(target);
-    Ok(commands.iter().map(|command| format!("  {command}")).fold(outcome, Outcome::say).field("commands", &commands))
+    let Controllers { directory, data_directory, program, user, .. } = &file.controllers;
+    Ok(Outcome::done()
+        .say(format!(
+            "wrote a folder for each machine into {}; they have secrets, so delete them afterwards",
+            target.display()
+        ))
+        .say(format!("on each machine the service belongs into /etc/systemd/system, this program at {program},"))
+        .say(format!(
+            "and the other files into {directory}. The user {user} must own those, and the folder {data_directory}/ID"
+        )))
 }

@@ -11,7 +11,7 @@ use controller::failure::Failure;
 use super::Verb;
 use super::help::{DOCUMENTS, examples};
 use crate::cli::{Outcome, VerbResult};
-use crate::program::command_line;
+use crate::program::{all_verbs, command_line};
 
 /// The name under which the program is installed.
 const NAME: &str = "zk2kraft";
@@ -41,9 +41,9 @@ fn page() -> io::Result<Vec<u8>> {
     page.render_name_section(&mut text)?;
     page.render_synopsis_section(&mut text)?;
     page.render_options_section(&mut text)?;
-    for (verb, example) in examples().filter_map(|(name, example)| Some((command.find_subcommand(name)?, example))) {
+    for ((words, verb), (_, example)) in all_verbs(&command).zip(examples()) {
         let about = verb.get_about().cloned().unwrap_or_default();
-        section(&format!("{NAME} {}", verb.get_name()), &format!("{about}. For example:"))
+        section(&format!("{NAME} {}", words.join(" ")), &format!("{about}. For example:"))
             .control("IP", [])
             .text([bold(example)])
             .to_writer(&mut text)?;
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn the_manual_has_a_section_for_each_verb_and_refers_to_no_other_page() {
         let page = String::from_utf8(page().unwrap()).unwrap();
-        assert_eq!(page.matches("\n.SH \"ZK2KRAFT ").count(), command_line::<Verb>(NAME).get_subcommands().count());
+        assert_eq!(page.matches("\n.SH \"ZK2KRAFT ").count(), all_verbs(&command_line::<Verb>(NAME)).count());
         assert!(page.contains(".SH \"EXIT STATUS\"") && !page.contains("(1)"), "{page}");
     }
 

@@ -1,4 +1,4 @@
-//! `zk2kraft next`: shows which broker can be restarted into KRaft mode now, and writes its new configuration.
+//! `zk2kraft step next`: shows which broker can be restarted into KRaft mode now, and writes its new configuration.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! `zk2kraft rehearse`: migrates a copy of the cluster's metadata, in memory.
+//! `zk2kraft tool rehearse`: migrates a copy of the cluster's metadata, in memory.
 
 use std::path::PathBuf;
 
@@ -8,10 +8,9 @@ use controller::words::counted;
 use kafka_config::private_file::PrivateFile;
 use metadata_core::metadata_version::MetadataVersion;
 
-use super::preflight::{WayArgs, mention_unasked_brokers};
 use crate::backup;
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs, fields_of};
-use crate::preflight::gather_without_metadata;
+use crate::preflight::{WayArgs, gather_without_metadata, mention_unasked_brokers};
 use crate::rehearse::{Stage, rehearse};
 
 #[derive(clap::Args)]

@@ -10,21 +10,21 @@ use metadata_core::image::MetadataImage;
 
 use super::directory;
 use super::output::Output;
-use super::plan::NightArgs;
-use super::preflight::{self, Examined, by_severity};
 use crate::backup;
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult};
 use crate::companion::KafkaDir;
 use crate::fleet::{leader_dir, members_in};
-use crate::plan::Runbook;
-use crate::preflight::rest;
+use crate::migrate::Migration;
+use crate::plan::{Choices, Known, Runbook};
+use crate::preflight::{CheckArgs, Examined, by_severity, rest};
 use crate::rehearse::{Stage as RehearsalStage, rehearse};
 use crate::report::{MigrationAccount, Report, Stage, page};
+use crate::setup::Setup;
 
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    pub(super) examined: preflight::Args,
+    pub(super) examined: CheckArgs,
 
     #[command(flatten)]
     night: NightArgs,
@@ -42,20 +42,55 @@ pub struct Args {
     to: PathBuf,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+/// What only the operator knows about the night.
+#[derive(clap::Args)]
+pub(super) struct NightArgs {
+    /// What you call the cluster, for the heading of the page
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// For the plan: how many minutes the restart of a broker takes, until all its replicas are in sync
+    #[arg(long, value_name = "MINUTES", default_value_t = 8)]
+    restart_minutes: u16,
+    /// Plan to restart up to this many brokers of one rack at the same time
+    #[arg(long, value_name = "COUNT", default_value_t = 1)]
+    at_once: usize,
+}
+
+pub(crate) async fn run(mut args: Args, shell: &Shell) -> VerbResult {
     let interrupt = Interrupt::listen()?;
-    interrupt.unless_requested(make(args, shell)).await
+    let CheckArgs { zookeeper, from, .. } = &args.examined;
+    let is_unnamed = !zookeeper.is_named() && from.is_none() && args.data_dir.is_none();
+    let making = async {
+        if is_unnamed && let Some(setup) = Setup::find()? {
+            let migration = Migration::new(&setup, false, &interrupt, shell)?;
+            let survey = migration.survey().await;
+            if survey.is_in_charge() || survey.is_any_given() {
+                let output = Output::begin(&args.to, shell)?;
+                let page =
+                    migration.make_report(&survey, args.night.name.as_ref().unwrap_or(&setup.file.cluster)).await?;
+                let outcome = Outcome::done().say(format!("the report is {output}"));
+                return output.write(&page, outcome, shell);
+            }
+            args.examined.zookeeper = setup.zookeeper_args().await?;
+        }
+        make(args, shell).await
+    };
+    interrupt.unless_requested(making).await
+}
+
+fn begin_report(checks: &CheckArgs, night: &NightArgs) -> Report {
+    Report {
+        made: Utc::now().format("%Y-%m-%d %H:%M UTC").to_string(),
+        version: env!("CARGO_PKG_VERSION"),
+        name: night.name.clone(),
+        migration_mode: checks.migration_mode(),
+        ..Report::default()
+    }
 }
 
 async fn make(args: Args, shell: &Shell) -> VerbResult {
     let output = Output::begin(&args.to, shell)?;
-    let mut report = Report {
-        made: Utc::now().format("%Y-%m-%d %H:%M UTC").to_string(),
-        version: env!("CARGO_PKG_VERSION"),
-        name: args.night.name.clone(),
-        migration_mode: args.examined.migration_mode(),
-        ..Report::default()
-    };
+    let mut report = begin_report(&args.examined, &args.night);
     let log = match &args.data_dir {
         Some(data_dir) => Some(read(leader_dir(data_dir).await?).await?),
         None => None,
@@ -73,8 +108,9 @@ async fn make(args: Args, shell: &Shell) -> VerbResult {
             report.migration = Some(account);
         }
         prepared => {
+            let examined = args.examined.examine(shell).await?;
+            report = foresee(&args.examined, &args.night, &examined, args.data_dir.is_none(), shell).await?;
             report.migration = prepared.map(|it| it.account);
-            before(&mut report, &args, shell).await?;
         }
     }
     let fields = crate::cli::fields_of(&report);
@@ -89,29 +125,45 @@ fn audit_logs(args: &Args) -> Vec<PathBuf> {
     here.chain(args.audit_log.iter().cloned()).collect()
 }
 
-/// Finds out what to expect of a migration that has not begun.
-async fn before(report: &mut Report, args: &Args, shell: &Shell) -> Result<(), Failure> {
-    let known = args.night.known(&args.examined)?;
-    let Examined { zookeeper, cluster, findings } = preflight::examine(&args.examined, shell).await?;
-    report.cluster_id = cluster.summary.cluster_id.clone();
-    report.zookeeper = Some(zookeeper.connector.describe());
-    report.plan = Some(Runbook::of(&known.seeing(&cluster, &findings)));
-    report.findings = findings;
+/// What to expect of a migration that has not begun.
+pub(super) async fn foresee(
+    checks: &CheckArgs,
+    night: &NightArgs,
+    examined: &Examined,
+    rehearses: bool,
+    shell: &Shell,
+) -> Result<Report, Failure> {
+    let Examined { zookeeper, cluster, findings } = examined;
+    let choices = Choices {
+        file: checks.zookeeper.setup.as_ref().map(|it| it.file.clone()),
+        migration_mode: checks.migration_mode(),
+        at_once: night.at_once,
+        restart_minutes: night.restart_minutes.into(),
+    };
+    let mut report = Report {
+        cluster_id: cluster.summary.cluster_id.clone(),
+        zookeeper: Some(zookeeper.connector.describe()),
+        plan: Some(Runbook::of(&Known::of(&cluster.facts, choices))),
+        findings: findings.clone(),
+        ..begin_report(checks, night)
+    };
     // What can't be copied can't be rehearsed either.
-    if args.data_dir.is_some() || cluster.facts.image.is_none() {
-        return Ok(());
+    if !rehearses || cluster.facts.image.is_none() {
+        return Ok(report);
     }
-    let kept = backup::look(&zookeeper).await?;
-    let folder = backup::scratch()?;
-    let settings = zookeeper.settings.clone();
-    let stage =
-        RehearsalStage { settings, metadata_version: args.examined.metadata_version(), folder: folder.path(), shell };
-    match rehearse(&kept, stage).await {
+    let (kept, folder) = (backup::look(zookeeper).await?, backup::scratch()?);
+    let metadata_version = cluster.facts.controllers.metadata_version;
+    match rehearse(
+        &kept,
+        RehearsalStage { settings: zookeeper.settings.clone(), metadata_version, folder: folder.path(), shell },
+    )
+    .await
+    {
         Ok(rehearsal) => report.rehearsal = Some(rehearsal),
         Err(failure) if report.blockers() > 0 => shell.note(format_args!("the rehearsal did not finish: {failure}")),
         Err(failure) => return Err(failure),
     }
-    Ok(())
+    Ok(report)
 }
 
 /// What a controller's directory has.

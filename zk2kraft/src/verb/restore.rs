@@ -1,4 +1,4 @@
-//! `zk2kraft restore`: puts parts of a backup back into ZooKeeper.
+//! `zk2kraft tool restore`: puts parts of a backup back into ZooKeeper.
 
 use std::path::PathBuf;
 

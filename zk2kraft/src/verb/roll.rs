@@ -1,27 +1,41 @@
-//! `zk2kraft roll`: restarts all brokers into KRaft mode.
+//! `zk2kraft step roll`: restarts all brokers into KRaft mode.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
+use controller::failure::Failure;
 use controller::roll::RollQuestion;
 use controller::words::counted;
 
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, fields_of};
 use crate::fleet::ControllersArgs;
-use crate::roll::{Roll, RollOrder};
+use crate::roll::{BrokerAccess, Roll, RollOrder};
 
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
     pub(super) controllers: ControllersArgs,
     /// A command that prints a broker's present configuration file. {broker}, {host} and {rack} stand for the broker's
-    /// id, its host and its rack
-    #[arg(long, value_name = "COMMAND")]
-    config: String,
+    /// id, its host and its rack. By default zk2kraft.toml says how brokers are read and restarted
+    #[arg(long, value_name = "COMMAND", requires = "restart")]
+    config: Option<String>,
     /// A command that restarts a broker in KRaft mode. It gets the new configuration file as its standard input, and
     /// ends once the broker is started
-    #[arg(long, value_name = "COMMAND")]
-    restart: String,
+    #[arg(long, value_name = "COMMAND", requires = "config")]
+    restart: Option<String>,
+    /// The folder on this machine with the Kafka release that the brokers will run: have its own classes check the new configurations
+    #[arg(long, value_name = "DIR")]
+    kafka: Option<PathBuf>,
+    /// Read and check all configurations, and restart no broker
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    restarts: RestartArgs,
+}
+
+/// Which brokers are restarted, and what is accepted.
+#[derive(clap::Args)]
+pub(super) struct RestartArgs {
     /// Restart only these brokers
     #[arg(long, value_name = "ID,..", value_delimiter = ',')]
     brokers: Vec<i32>,
@@ -31,12 +45,6 @@ pub struct Args {
     /// How long a broker may take, in seconds, until it is back and everything is in sync
     #[arg(long, value_name = "SECONDS", default_value_t = 1800)]
     within: u64,
-    /// The folder of the Kafka release that the brokers will run: have its own classes check the new configurations
-    #[arg(long, value_name = "DIR")]
-    kafka: Option<PathBuf>,
-    /// Read and check all configurations, and restart no broker
-    #[arg(long)]
-    dry_run: bool,
     /// Go on even if clients can't write to some partitions while a broker is down
     #[arg(long)]
     despite_partitions: bool,
@@ -52,24 +60,33 @@ pub struct Args {
     despite_loss: bool,
 }
 
+impl RestartArgs {
+    pub(super) fn order(self) -> RollOrder {
+        let Self { brokers, at_once, within, despite_partitions, despite_differences, despite_listeners, despite_loss } =
+            self;
+        let question = RollQuestion {
+            min_in_sync: None,
+            among: brokers.into_iter().collect(),
+            at_once,
+            despite_partitions,
+            despite_listeners,
+            despite_loss,
+        };
+        RollOrder { question, within: Duration::from_secs(within), kafka: None, despite_differences }
+    }
+}
+
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let interrupt = Interrupt::listen()?;
-    let order = RollOrder {
-        config: args.config,
-        restart: args.restart,
-        question: RollQuestion {
-            min_in_sync: None,
-            among: args.brokers.into_iter().collect(),
-            at_once: args.at_once,
-            despite_partitions: args.despite_partitions,
-            despite_listeners: args.despite_listeners,
-            despite_loss: args.despite_loss,
-        },
-        within: Duration::from_secs(args.within),
-        kafka: args.kafka,
-        despite_differences: args.despite_differences,
+    let access = match (args.config.zip(args.restart), &args.controllers.from_file) {
+        (Some((config, restart)), _) => BrokerAccess::Commands { config, restart },
+        (None, Some(file)) => BrokerAccess::Machines(file),
+        (None, None) => {
+            return Err(Failure::usage("it is not known how to restart a broker").next("add --config and --restart"));
+        }
     };
-    let mut roll = Roll::new(&args.controllers, order, &interrupt, shell);
+    let order = RollOrder { kafka: args.kafka, ..args.restarts.order() };
+    let mut roll = Roll::new(&args.controllers, access, order, &interrupt, shell);
     let ready = interrupt.unless_requested(roll.check()).await?;
     if args.dry_run {
         let outcome = Outcome::done().field("ready", ready);

@@ -14,9 +14,11 @@ use controller::{
 use metadata_core::shell_command;
 
 use super::directory;
-use crate::cli::{Outcome, Shell, VerbResult, ZooKeeperArgs};
+use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs};
 use crate::companion;
 use crate::fleet::{Asked, ControllersArgs, Place};
+use crate::migrate::{Migration, WayBack};
+use crate::setup::Setup;
 
 /// How long to wait for an election by default, in seconds.
 const ELECTION_SECONDS: u64 = 30;
@@ -46,9 +48,42 @@ pub struct Args {
     /// Roll back even if brokers run in KRaft mode, which then have no controller, or may have been restarted unnoticed
     #[arg(long)]
     despite_brokers: bool,
+    /// Restart a broker even if replicas are out of sync, so that some partitions may pause
+    #[arg(long, conflicts_with = "data_dir")]
+    despite_partitions: bool,
+    /// How long a broker may take, in seconds, until it is back and everything is in sync
+    #[arg(long, value_name = "SECONDS", default_value_t = 1800, conflicts_with = "data_dir")]
+    within: u64,
+    /// Don't ask for confirmation; required if standard input is not a terminal
+    #[arg(long, conflicts_with = "data_dir")]
+    yes: bool,
+}
+
+/// Takes the cluster of `zk2kraft.toml` back, with its brokers.
+async fn go_whole_way(args: &Args, shell: &Shell) -> VerbResult {
+    let Args { dry_run, election_seconds, despite_brokers, despite_partitions, .. } = *args;
+    let (setup, interrupt) = (Setup::require()?, Interrupt::listen()?);
+    let order = WayBack {
+        dry_run,
+        election_seconds,
+        despite_brokers,
+        despite_partitions,
+        within: Duration::from_secs(args.within),
+    };
+    let returned =
+        interrupt.unless_requested(Migration::new(&setup, args.yes, &interrupt, shell)?.go_back(&order)).await?;
+    let outcome = Outcome::done().field("dry_run", dry_run).field("rolled_back", !dry_run).field("returned", returned);
+    Ok(outcome.say(match (dry_run, setup.file.brokers.migration_mode) {
+        (true, _) => "this was a dry run: nothing was changed",
+        (false, false) => "the cluster runs on ZooKeeper, and zk2kraft is removed from its machines",
+        (false, true) => "the cluster runs on ZooKeeper; now restart the brokers without migration settings, as in docs/cli/rollback.md",
+    }))
 }
 
 pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, shell: &Shell) -> VerbResult {
+    if args.controllers.from_file.is_some() {
+        return go_whole_way(&args, shell).await;
+    }
     let Args { dry_run, election_seconds, despite_brokers, .. } = args;
     if let Some(dir) = directory::kafkas(&args.controllers)? {
         let zookeeper = args.zookeeper.open(shell)?;
@@ -167,6 +202,9 @@ mod tests {
             dry_run: false,
             election_seconds: 30,
             despite_brokers: false,
+            despite_partitions: false,
+            within: 1,
+            yes: false,
         };
         let again = look_again(&args.controllers.data_dir, &args, &report);
         let failure = conclude(&report, OURS_ANEW, &again, &Shell::new("rollback", true)).unwrap_err();

@@ -1,7 +1,7 @@
 //! `zk2kraft status`: the state of a migration, from its process or from its directory.
 
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use controller::control::Request;
 use controller::failure::{Failure, blocking};
@@ -10,10 +10,12 @@ use controller::{BrokerModes, DataDir, LogOnDisk, StatusReport, is_torn_end, sea
 use metadata_core::id::TimestampMs;
 use metadata_core::record::ZkMigrationState;
 
-use super::directory;
-use crate::cli::{Outcome, Shell, VerbResult, ZooKeeperArgs, fields_of};
+use super::{directory, watch};
+use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs, fields_of};
 use crate::companion::CompanionReport;
 use crate::fleet::{Asked, ControllersArgs, MemberView, Place, look_in, members_in};
+use crate::migrate::Migration;
+use crate::setup::Setup;
 
 /// The driver's state while no controller runs.
 const NOT_RUNNING: &str = "NOT_RUNNING";
@@ -25,10 +27,62 @@ pub struct Args {
 
     /// Used only for Kafka's own controllers, because zk2kraft's know their ZooKeeper
     #[command(flatten)]
-    zookeeper: ZooKeeperArgs,
+    pub(super) zookeeper: ZooKeeperArgs,
+    /// Show it again whenever it changes, until Ctrl-C
+    #[arg(long)]
+    pub(super) follow: bool,
+    /// Show all that the active controller reports, in place of the stages. With --data-dir that is all there is
+    #[arg(long)]
+    pub(super) details: bool,
+    /// Follow the active controller, and exit with code 0 once it has reached this state
+    #[arg(long, value_name = "STATE")]
+    pub(super) until: Option<watch::Until>,
+}
+
+/// The pause between two screens. Each costs two logins on each controller's machine.
+const LOOK_EVERY: Duration = Duration::from_secs(3);
+
+/// The stages of the migration in `zk2kraft.toml`.
+async fn show_stages(follows: bool, shell: &Shell) -> VerbResult {
+    let (setup, interrupt) = (Setup::require()?, Interrupt::listen()?);
+    let migration = Migration::new(&setup, false, &interrupt, shell)?;
+    let mut last = Vec::new();
+    let showing = async {
+        loop {
+            let survey = migration.survey().await;
+            let lines = migration.describe(&survey).await;
+            let outcome = Outcome::done().fields(survey.newest_status().map(fields_of).unwrap_or_default());
+            let outcome = outcome.field("stage", survey.stage()).field("can_be_undone", survey.can_be_undone());
+            if !follows || survey.stage().is_none() {
+                lines.iter().for_each(|line| shell.say(line));
+                return if survey.count(|_| true) == 0 {
+                    survey.require_all_machines().map(|()| outcome)
+                } else {
+                    Ok(outcome)
+                };
+            }
+            if lines != last {
+                shell.say_with_time("");
+                lines.iter().for_each(|line| shell.say(line));
+                shell.object(true, outcome.into_fields().unwrap_or_default());
+                last = lines;
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    };
+    tokio::select! {
+        shown = showing => shown,
+        () = interrupt.requested() => Ok(Outcome::printed()),
+    }
 }
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+    if args.controllers.from_file.is_some() && !args.details && args.until.is_none() {
+        return show_stages(args.follow, shell).await;
+    }
+    if args.follow || args.until.is_some() {
+        return watch::run(args, shell).await;
+    }
     if let Some(dir) = directory::kafkas(&args.controllers)? {
         let report = CompanionReport::read(&dir, args.zookeeper.named(shell)?.as_ref()).await?;
         let outcome = report.lines().into_iter().fold(Outcome::done(), Outcome::say);
@@ -107,49 +161,21 @@ async fn on_disk(data_dir: &Path) -> Result<Told, Failure> {
                 "a process holds this data directory and does not answer: it is starting or stopping".to_owned()
             }
             (None, None) => {
-                "no controller answers for this data directory: start it with `zk2kraft controller FILE`".to_owned()
+                "no controller answers for this data directory: start it with `zk2kraft step controller FILE`"
+                    .to_owned()
             }
         }),
-        decision: None,
-        warnings: Vec::new(),
-        since_ms: None,
-        waiting_ms: None,
-        next_attempt_ms: None,
-        finalized_in_ms: None,
         zookeeper_may_go: image.zk_migration_state() == ZkMigrationState::PostMigration,
-        attempt: 0,
         cluster_id,
         node_id: node_id.0,
         data_dir: path.display().to_string(),
-        process: None,
-        zookeeper: None,
         metadata_version: image.features().metadata_version().map(|version| version.to_string()),
         log_end_offset: log.end.end_offset.0,
         log_epoch: log.end.epoch.0,
-        lag_records: None,
-        lag_ms: None,
-        claim: None,
-        dual_write_records: 0,
-        gate: None,
-        unrepresentable: Vec::new(),
-        unrepresentable_count: 0,
-        held_back: Vec::new(),
-        held_back_count: 0,
-        ignored_requests: Vec::new(),
-        foreign_writes: 0,
-        hold_given_up: false,
-        copy: None,
-        sync: None,
         topics: image.topics().len() as u64,
         partitions: image.topics().partition_count() as u64,
-        brokers: Vec::new(),
         modes: BrokerModes::of(image),
-        taking_over: false,
-        served: None,
-        unready: Vec::new(),
-        unserved_brokers: Vec::new(),
-        controllers: Vec::new(),
-        quorum: None,
+        ..StatusReport::default()
     };
     match damage {
         None => Ok(Told { report, torn }),
@@ -165,7 +191,7 @@ pub(super) fn damage_of(log: &LogOnDisk, data_dir: &Path) -> Option<Failure> {
     let damage = log.damage.as_ref().filter(|damage| !is_torn_end(damage))?;
     let path = data_dir.display();
     Some(Failure::damaged(format!("the log in {path} can't be read to its end")).because(damage).next(format!(
-        "`zk2kraft dump-log {path}` shows what is intact; continue with the newest intact copy of the directory"
+        "`zk2kraft tool dump-log {path}` shows what is intact; continue with the newest intact copy of the directory"
     )))
 }
 

@@ -1,4 +1,4 @@
-//! `zk2kraft verify`: compares ZooKeeper with the metadata log, znode by znode.
+//! `zk2kraft step verify`: compares ZooKeeper with the metadata log, znode by znode.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -138,7 +138,7 @@ fn stood_still(before: Position, after: Position) -> Result<(), Failure> {
     }
     Err(Failure::blocked("ZooKeeper was written during the comparison, so there is no result")
         .why(format!("/migration was at {before} before and is at {after} now: a controller is running somewhere"))
-        .next("run `zk2kraft verify` with the --data-dir of that controller"))
+        .next("run `zk2kraft step verify` with the --data-dir of that controller"))
 }
 
 /// The verdict. It always has all counts, because "divergent 0" means little if hardly anything was compared.

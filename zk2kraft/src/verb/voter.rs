@@ -1,4 +1,4 @@
-//! `zk2kraft voter`: adds voters to the metadata quorum, and removes them.
+//! `zk2kraft tool voter`: adds voters to the metadata quorum, and removes them.
 
 use std::path::PathBuf;
 

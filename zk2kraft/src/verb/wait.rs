@@ -1,4 +1,4 @@
-//! `zk2kraft wait`: waits until a broker that was restarted is back in KRaft mode and everything is in sync.
+//! `zk2kraft step wait`: waits until a broker that was restarted is back in KRaft mode and everything is in sync.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `zk2kraft watch`: prints a migration's state whenever it changes.
+//! `zk2kraft status --follow` for the controllers of `--data-dir`: prints their state whenever it changes.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::directory;
-use super::status::of_one;
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs};
+use super::status::{Args, of_one};
+use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper};
 use crate::companion::{CompanionReport, Stage};
 use crate::fleet::{ControllersArgs, members_in};
 
@@ -21,23 +21,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// other machines can't be seen.
 const UNKNOWN_MAX: Duration = Duration::from_secs(300);
 
-#[derive(clap::Args)]
-pub struct Args {
-    #[command(flatten)]
-    pub(super) controllers: ControllersArgs,
-
-    /// Used only for Kafka's own controllers, because zk2kraft's know their ZooKeeper
-    #[command(flatten)]
-    zookeeper: ZooKeeperArgs,
-
-    /// Exit with code 0 once this stage is reached
-    #[arg(long, value_name = "STAGE")]
-    until: Option<Until>,
-}
-
 /// What can be waited for, in the order in which it comes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Until {
+pub(super) enum Until {
     /// Every change goes to the log and to ZooKeeper
     DualWrite,
     /// The same, and every broker runs in KRaft mode
@@ -77,7 +63,7 @@ struct View {
     lines: Vec<String>,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+pub(super) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let interrupt = Interrupt::listen()?;
     let zookeeper = args.zookeeper.named(shell)?;
     let (mut last, mut answered) = (Vec::new(), Instant::now());
@@ -138,7 +124,7 @@ async fn look(controllers: &ControllersArgs, zookeeper: Option<&ZooKeeper>) -> R
 }
 
 /// Whether a rollback is done. It checks all directories, because a controller that was down meanwhile has no seal.
-pub(super) fn is_rolled_back(controllers: &ControllersArgs) -> Result<bool, Failure> {
+fn is_rolled_back(controllers: &ControllersArgs) -> Result<bool, Failure> {
     let Some(data_dir) = controllers.local() else { return Ok(false) };
     let members = members_in(data_dir).into_iter().map(|member| member.data_dir);
     for dir in members.chain([data_dir.to_owned()]) {
@@ -184,6 +170,7 @@ mod on_files {
     use metadata_core::metadata_version::MetadataVersion;
 
     use super::*;
+    use crate::cli::ZooKeeperArgs;
 
     #[test]
     fn what_comes_later_counts_as_reached() {
@@ -219,12 +206,14 @@ mod on_files {
             controllers: ControllersArgs::here(&data_dir),
             zookeeper: ZooKeeperArgs::default(),
             until: Some(Until::DualWrite),
+            follow: true,
+            details: false,
         };
         let vanishes = async {
             sleep(LOOK_EVERY * 5 / 2).await;
             std::fs::remove_dir_all(&data_dir).unwrap();
         };
-        let shell = Shell::new("watch", true);
+        let shell = Shell::new("status", true);
         let (watched, ()) = tokio::join!(tokio::time::timeout(UNKNOWN_MAX * 2, run(args, &shell)), vanishes);
         let failure = watched.unwrap().unwrap_err();
         assert_eq!((failure.exit(), failure.what()), (Exit::Blocked, "no controller has answered for 300 s"));
@@ -247,8 +236,10 @@ mod on_files {
                 controllers: ControllersArgs::here(&data_dir),
                 zookeeper: ZooKeeperArgs::default(),
                 until: Some(Until::DualWrite),
+                follow: true,
+                details: false,
             };
-            let failure = run(args, &Shell::new("watch", true)).await.unwrap_err();
+            let failure = run(args, &Shell::new("status", true)).await.unwrap_err();
             assert_eq!(
                 (failure.exit(), failure.reasons()),
                 (Exit::Blocked, &["the migration was rolled back".to_owned()][..])

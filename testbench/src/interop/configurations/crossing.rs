@@ -25,7 +25,7 @@ const CONTROLLER: &str = "3000";
 const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"controller\" \
                      password=\"first-secret\" user_controller=\"first-secret\" user_broker=\"second-secret\";";
 
-/// Settings that controllers must have as the brokers have them, and for which `preflight` may show no line.
+/// Settings that controllers must have as the brokers have them, and for which `check` may show no line.
 const SHARED: [&str; 9] = [
     "authorizer.class.name",
     "super.users",
@@ -124,7 +124,7 @@ struct Asked<'a> {
     flags: Vec<&'static str>,
 }
 
-/// A `migrate` process, and its files.
+/// A `controller` process, and its files.
 struct Controller {
     child: Child,
     data_dir: PathBuf,
@@ -208,12 +208,12 @@ async fn set(
 }
 
 async fn preflight(file: &Path, controllers: &Path) -> Result<Value, Failure> {
-    let mut command = this_program("preflight")?;
+    let mut command = this_program("check")?;
     command.arg("--zookeeper-config").arg(controllers).arg("--broker-config").arg(file);
     Ok(output(command).await?.1)
 }
 
-/// Adds the lines that `preflight` shows to the controllers' file, as an operator would.
+/// Adds the lines that `check` shows to the controllers' file, as an operator would.
 async fn add_advised_lines(file: &Path, controllers: &Path) -> Result<(), Failure> {
     let object = preflight(file, controllers).await?;
     let remedies = object["findings"].as_array().into_iter().flatten().filter_map(|finding| finding["remedy"].as_str());
@@ -221,7 +221,7 @@ async fn add_advised_lines(file: &Path, controllers: &Path) -> Result<(), Failur
     add(controllers, &lines)
 }
 
-/// The blocker that `preflight` finds, if the shape has one.
+/// The blocker that `check` finds, if the shape has one.
 async fn blocker(file: &Path, controllers: &Path, shape: &Shape) -> Result<Option<String>, Failure> {
     let object = preflight(file, controllers).await?;
     let findings = object["findings"].as_array().cloned().unwrap_or_default();
@@ -232,7 +232,7 @@ async fn blocker(file: &Path, controllers: &Path, shape: &Shape) -> Result<Optio
         (Some(expected), [code]) if code == expected => Ok(Some(expected.clone())),
         (expected, _) => {
             let expected = expected.as_deref().unwrap_or("no blocker");
-            Err(Failure::failed(format!("`preflight` should have found {expected}")).why(object.to_string()))
+            Err(Failure::failed(format!("`check` should have found {expected}")).why(object.to_string()))
         }
     }
 }
@@ -344,7 +344,7 @@ impl Controller {
     /// Has `next` print the configuration that it has written: with nothing else, because it may be piped into a file.
     async fn is_the_same_on_stdout(&self, asked: &Asked<'_>, kafka: &Kafka) -> Result<(), Failure> {
         let mut next = Command::new(program()?);
-        next.arg("next").arg("--data-dir").arg(&self.data_dir).arg("--broker-config").arg(asked.file);
+        next.args(["step", "next"]).arg("--data-dir").arg(&self.data_dir).arg("--broker-config").arg(asked.file);
         next.args(["--write", "-"]).arg("--kafka").arg(kafka.folder()).arg("--despite-partitions").args(&asked.flags);
         let ended = next.output().await.map_err(|error| Failure::failed("can't run `next`").because(&error))?;
         if !ended.status.success() {

@@ -10,7 +10,7 @@
 //! | `#: override KEY=VALUE` | a setting on the broker's command line (`--override`), not in its file |
 //! | `#: later KEY=VALUE` | a setting that was written into the file after the broker had started |
 //! | `#: encoding ISO-8859-1` | the broker's file is in this encoding |
-//! | `#: refused CODE` | `preflight` finds this blocker, and the broker is not migrated |
+//! | `#: refused CODE` | `check` finds this blocker, and the broker is not migrated |
 //!
 //! `@zookeeper@`, `@data@`, `@tls@` and `@port:NAME@` stand for places that exist only during a run.
 
@@ -42,7 +42,7 @@ pub(crate) struct Shape {
     /// Settings that are written into the file while the broker runs, as `KEY=VALUE`.
     pub(super) later: Vec<String>,
     is_latin1: bool,
-    /// The code of the blocker that `preflight` must find.
+    /// The code of the blocker that `check` must find.
     pub(super) refused: Option<String>,
     text: String,
 }

@@ -14,7 +14,7 @@ use super::content::Content;
 use super::log::MigrationLog;
 use crate::own;
 
-/// The exit code of `migrate` if it must not continue.
+/// The exit code of `controller` if it must not continue.
 const BLOCKED: i32 = 3;
 
 /// The result of our migration.
@@ -27,7 +27,7 @@ pub(super) struct OurMigration {
     pub(super) by_type: BTreeMap<String, u64>,
 }
 
-/// Runs `migrate` on a copy of the content until both sides are equal.
+/// Runs `controller` on a copy of the content until both sides are equal.
 pub(super) async fn migrate(lab: &Lab, content: &Content) -> Result<OurMigration, Failure> {
     let (_server, data_dir, command) = prepare(lab, content).await?;
     let object = own::finished("our migration", command).await?;
@@ -36,7 +36,7 @@ pub(super) async fn migrate(lab: &Lab, content: &Content) -> Result<OurMigration
     Ok(OurMigration { log: read(data_dir).await?, seconds, by_type })
 }
 
-/// Runs `migrate` on a copy of content that it must refuse, and returns its reasons.
+/// Runs `controller` on a copy of content that it must refuse, and returns its reasons.
 pub(super) async fn refuse(lab: &Lab, content: &Content) -> Result<Vec<String>, Failure> {
     let (_server, _, command) = prepare(lab, content).await?;
     let (status, object) = own::output(command).await?;

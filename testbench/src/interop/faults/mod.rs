@@ -103,12 +103,13 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "refused-log", labels: &[], run: |run| Box::pin(refused_log::run(run)) },
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
     Scenario { name: "written-file", labels: &["O1", "O2"], run: |run| Box::pin(written_file::run(run)) },
+    Scenario { name: "interrupted-migrate", labels: &["O6"], run: |run| Box::pin(written_file::run_interrupted(run)) },
     Scenario { name: "written-file-tls", labels: &["O1", "O2"], run: |run| Box::pin(written_file::run_with_tls(run)) },
 ];
 
-/// The sample for CI has faults that once lost messages.
+/// The sample for CI has faults that once lost messages, and the five commands.
 pub(super) const FAULTS: Catalog = Catalog {
     name: "faults",
     scenarios: SCENARIOS,
-    sample: &["failed-disk", "unseen-restart", "deleted-controller", "down-at-go"],
+    sample: &["failed-disk", "unseen-restart", "deleted-controller", "down-at-go", "written-file"],
 };

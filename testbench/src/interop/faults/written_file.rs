@@ -1,30 +1,79 @@
-//! A secured cluster whose operator writes no file: `init` has to find everything that the controllers need.
+//! A secured cluster whose operator writes no file, and types only the five commands: `init` has to find everything that the controllers
+//! need, and `migrate` has to go on from wherever it was killed.
 //!
 //! The controllers' "machines" are three addresses of this one.
-
-use std::path::Path;
-use std::process::Command;
 
 use controller::failure::Failure;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use serde_json::Value;
 
-use crate::harness::{Cluster, CommandOutput, FIRST_CONTROLLER, Run, Setup, accepted, topic_name, until};
+use crate::harness::{Cluster, HOSTS, Machines, Run, Setup, accepted, topic_name, until};
 use crate::interop::controllers_login::openssl;
 use crate::interop::lab::{failed, port};
-use crate::kafka::{KafkaServer, Program, Properties, Release, ServerSpec};
+use crate::kafka::{Program, Release};
 
-const HOSTS: [&str; 3] = ["127.0.0.2", "127.0.0.3", "127.0.0.4"];
 const PASSWORD: &str = "password-of-the-brokers";
-const FILE: &str = "zk2kraft.toml";
 
 /// The brokers log in with SCRAM, from a JAAS file.
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let mut cluster = prepare(run, "SASL_PLAINTEXT").await?;
     cluster.start_brokers().await?;
-    init(&mut cluster).await?;
-    cross(cluster).await
+    let mut machines = init(&mut cluster).await?;
+    cross(cluster, &mut machines, &[]).await
+}
+
+/// The same with a trial, a way back from half-way, and a `migrate` that is killed at every stage.
+pub(super) async fn run_interrupted(run: &Run) -> Result<(), Failure> {
+    let mut cluster = prepare(run, "SASL_PLAINTEXT").await?;
+    cluster.start_brokers().await?;
+    let mut machines = init(&mut cluster).await?;
+    machines.require(&mut cluster, &["migrate", "--trial", "1", "--yes"]).await?;
+    let stage = machines.operator.status().await["stage"].clone();
+    let is_governed = cluster.is_governed_by_broker().await;
+    run.check(
+        "after a trial a broker is the controller, and ours wait again",
+        is_governed && stage == "takeover",
+        stage,
+    );
+
+    run.step("one broker is migrated, and a rollback is killed twice");
+    let file = cluster.brokers[0].zookeeper_mode_file();
+    let before = std::fs::read(&file).map_err(Failure::unwritten(&file))?;
+    machines.require(&mut cluster, &["migrate", "--brokers", "0", "--yes"]).await?;
+    for fatal in ["start_old_broker", "stop_controller"] {
+        let ended = machines.run_until(&mut cluster, &["rollback", "--yes"], Some(fatal)).await?;
+        run.check(
+            &format!("`rollback` comes as far as {fatal}"),
+            ended.is_none(),
+            ended.map(|it| it.text).unwrap_or_default(),
+        );
+    }
+    machines.require(&mut cluster, &["rollback", "--yes"]).await?;
+    let left: Vec<_> = ["etc", "data", "program", "broker-0.properties.zookeeper"]
+        .into_iter()
+        .filter(|it| run.folder.join(it).exists())
+        .collect();
+    let is_as_before = std::fs::read(&file).is_ok_and(|now| now == before) && cluster.is_governed_by_broker().await;
+    run.check(
+        "the cluster is as before, and nothing of ours is left",
+        is_as_before && left.is_empty() && !machines.has_our_controller(),
+        format_args!("left: {left:?}"),
+    );
+    cluster.check_works().await?;
+    machines.broker_starts.clear();
+    let moments = [
+        "installing controller",
+        "start_controller",
+        "taking over",
+        "stop_broker",
+        "start_broker",
+        "can be finalized",
+        "handing over",
+        "start_kafka_controller",
+        "have a leader, as before",
+        "wrote report.html",
+    ];
+    cross(cluster, &mut machines, &moments).await
 }
 
 /// The same over TLS, with PKCS12 stores, and an authority that has to sign the controllers' certificates.
@@ -48,10 +97,7 @@ pub(super) async fn run_with_tls(run: &Run) -> Result<(), Failure> {
             "pkcs12 -export -in broker.crt -inkey broker.key -certfile ca.pem -passout pass:{PASSWORD} -out keystore.p12"
         ),
     )?;
-    run_shell(
-        &run.folder,
-        &format!("keytool -importcert -noprompt -file ca.pem -storepass {PASSWORD} -keystore truststore.p12"),
-    )?;
+    run.shell(&format!("keytool -importcert -noprompt -file ca.pem -storepass {PASSWORD} -keystore truststore.p12"))?;
     for (broker, store) in (0..cluster.brokers.len()).flat_map(|id| [(id, "keystore"), (id, "truststore")]) {
         let settings = &mut cluster.brokers[broker].settings;
         settings.set(&format!("ssl.{store}.type"), "PKCS12");
@@ -59,20 +105,20 @@ pub(super) async fn run_with_tls(run: &Run) -> Result<(), Failure> {
         settings.set(&format!("ssl.{store}.password"), PASSWORD);
     }
     cluster.start_brokers().await?;
-    init(&mut cluster).await?;
+    let mut machines = init(&mut cluster).await?;
 
-    let render = cluster.operator.run(&["init", "--render", "machines"]).await?;
+    let render = machines.operator.run(&["init", "--render", "machines"]).await?;
     let names_all = HOSTS.iter().all(|host| render.text.contains(&format!("secrets/{host}.csr")));
     run.check("nothing is rendered until the requests are signed", render.was_refused() && names_all, render);
-    run_shell(&run.folder, &format!("cat broker.key broker.crt > secrets/{}.pem", HOSTS[0]))?;
-    let preflight = cluster.operator.run(&["preflight"]).await?;
+    run.shell(&format!("cat broker.key broker.crt > secrets/{}.pem", HOSTS[0]))?;
+    let preflight = machines.operator.run(&["check"]).await?;
     run.check(
         "a certificate for another host is a blocker",
         preflight.text.contains("CONTROLLER_CERTIFICATE"),
         preflight,
     );
     HOSTS.iter().try_for_each(|host| sign(&format!("secrets/{host}")).map(drop))?;
-    cross(cluster).await
+    cross(cluster, &mut machines, &[]).await
 }
 
 /// Two brokers with ACLs and defaults of their own. The harness itself uses the listener without a login.
@@ -111,111 +157,80 @@ async fn prepare<'a>(run: &'a Run, protocol: &str) -> Result<Cluster<'a>, Failur
     Ok(cluster)
 }
 
-fn run_shell(folder: &Path, script: &str) -> Result<(), Failure> {
-    let failed = || Failure::failed(format!("`{script}` has failed"));
-    let output = Command::new("sh")
-        .args(["-c", script])
-        .current_dir(folder)
-        .output()
-        .map_err(|error| failed().because(&error))?;
-    output
-        .status
-        .success()
-        .then_some(())
-        .ok_or_else(|| failed().why(String::from_utf8_lossy(&output.stderr).into_owned()))
-}
-
-/// Replaces a text in `zk2kraft.toml`, and returns what the file had before.
-fn edit_file(run: &Run, old: &str, new: &str) -> Result<String, Failure> {
-    let path = run.folder.join(FILE);
-    let text = std::fs::read_to_string(&path).map_err(Failure::unwritten(&path))?;
-    std::fs::write(&path, text.replace(old, new)).map_err(Failure::unwritten(&path)).map(|()| text)
-}
-
-/// Runs `init`, adds the harness's listener, and moves the controllers' files and ports to where a test may have them.
-async fn init(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
-    let run = cluster.run;
+/// Runs `init`, and adds the harness's listener.
+async fn init<'a>(cluster: &mut Cluster<'a>) -> Result<Machines<'a>, Failure> {
+    let (run, file) = (cluster.run, cluster.brokers[0].zookeeper_mode_file());
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
-    let reach = cluster.operator.rely_on_migration_file()?;
-    let (hosts, config) = (HOSTS.join(","), cluster.brokers[0].zookeeper_mode_file().display().to_string());
-    let flags = [
-        "--broker",
-        "127.0.0.1",
-        "--controllers",
-        &hosts,
-        "--kafka",
-        "/opt/kafka",
-        "--reach",
-        &reach,
-        "--broker-config",
-        &config,
-    ];
-    cluster.operator.require(&[&["init"][..], &flags].concat()).await?;
-    let text = edit_file(run, "first_port = 19090", &format!("first_port = {}", port()?))?;
+    let mut machines = Machines::new(run).await?;
+    machines.init(cluster, &file).await?;
+    let text = machines.edit_file("listeners = {", "listeners = { \"PLAINTEXT\" = \"PLAINTEXT\",")?;
     run.check("the file has no password", !text.contains("password"), format_args!("{} lines", text.lines().count()));
     run.check(
         "the listener without a login is not opened at the controllers unasked",
         !text.contains("\"PLAINTEXT\" ="),
         text.lines().find(|line| line.starts_with("listeners")).unwrap_or_default(),
     );
-    edit_file(run, "listeners = {", "listeners = { \"PLAINTEXT\" = \"PLAINTEXT\",")?;
-    edit_file(run, "/etc/zk2kraft", &run.folder.join("etc").display().to_string())?;
-    edit_file(run, "/var/lib/zk2kraft", &run.folder.join("data").display().to_string()).map(drop)
+    Ok(machines)
 }
 
-fn last_object(output: &CommandOutput) -> Value {
-    output.text.lines().rev().find_map(|line| serde_json::from_str(line).ok()).unwrap_or_default()
-}
-
-async fn cross(mut cluster: Cluster<'_>) -> Result<(), Failure> {
+/// `migrate` is killed at each of these moments, and typed again.
+async fn cross<'a>(mut cluster: Cluster<'a>, machines: &mut Machines<'a>, moments: &[&str]) -> Result<(), Failure> {
     let run = cluster.run;
-    let preflight = cluster.operator.run(&["preflight"]).await?;
-    run.check("`preflight` finds no blocker in what `init` has written", preflight.succeeded(), preflight);
+    let check = machines.operator.run(&["check", "--rehearse", "false"]).await?;
+    run.check(
+        "`check` finds no blocker in what `init` has written",
+        check.succeeded() && run.folder.join("plan.html").exists(),
+        check,
+    );
+    if moments.is_empty() {
+        machines.require(&mut cluster, &["migrate", "--until", "controllers"]).await?;
+        check_other_cluster_is_refused(&cluster, machines).await?;
+        machines.require(&mut cluster, &["migrate", "--until", "takeover", "--yes"]).await?;
+        cluster.wait_until_in_sync().await?;
+        check_defaults(&cluster, "under-ours").await?;
+    }
+    for moment in moments {
+        let ended = machines.run_until(&mut cluster, &["migrate", "--yes"], Some(moment)).await?;
+        run.check(
+            &format!("`migrate` comes as far as \"{moment}\", and is killed"),
+            ended.is_none(),
+            ended.map(|it| it.text).unwrap_or_default(),
+        );
+    }
+    let last = machines.require(&mut cluster, &["migrate", "--yes", "--json"]).await?;
+    let starts: Vec<_> = machines.broker_starts.values().collect();
+    run.check(
+        "it ends, and each broker was restarted once",
+        last.object()["stage"].is_null() && starts == [&1, &1],
+        format_args!("starts: {starts:?}"),
+    );
+    let left = run.shell("find etc data program* -name '*zk2kraft*' -o -name '*quorum*.pem' -o -name 'program*' -o -name raft 2>/dev/null || true",
+    )?;
+    let is_gone = left.is_empty() && !machines.has_our_controller() && run.folder.join("report.html").exists();
+    run.check("nothing of ours is left but the report", is_gone, format_args!("left: {left:?}"));
+    check_defaults(&cluster, "under-kafkas").await?;
+    let rollback = machines.operator.run(&["rollback", "--yes"]).await?;
+    run.check("there is no way back now", rollback.was_refused(), rollback);
 
-    run.step("the controllers start from the rendered files");
-    let rendered = last_object(&cluster.operator.require(&["init", "--render", "machines", "--json"]).await?);
-    let commands = rendered["commands"].as_array().into_iter().flatten().filter_map(Value::as_str);
-    let copies: Vec<_> = commands.filter(|command| !command.contains("systemctl")).collect();
-    run_shell(&run.folder, &format!("mkdir etc && {}", copies.join(" && ")))?;
-    let ids = FIRST_CONTROLLER..FIRST_CONTROLLER + 3;
-    let controllers = ids.clone().map(|id| cluster.operator.spawn(&["controller", &format!("etc/{id}.properties")]));
-    let _controllers = controllers.collect::<Result<Vec<_>, _>>()?;
-    until("a controller leads", async || cluster.leading_controller().await.is_some()).await?;
+    run.step("a broker is restarted again, with the raised features");
+    cluster.brokers[1].stop().await?;
+    let file = cluster.brokers[1].zookeeper_mode_file();
+    cluster.brokers[1].launch_release(&run.lab.kafka(Release::V4).await?, Some(file))?;
+    let started = cluster.brokers[1].wait_until_started().await;
+    run.check("it starts", started.is_ok(), started.err().map_or_else(|| "it does".to_owned(), |it| it.to_string()));
+    cluster.check_works().await
+}
 
-    edit_file(run, "cluster = \"", "cluster = \"other-")?;
-    for verb in ["preflight", "go"] {
-        let output = cluster.operator.run(&[verb]).await?;
+async fn check_other_cluster_is_refused(cluster: &Cluster<'_>, machines: &Machines<'_>) -> Result<(), Failure> {
+    machines.edit_file("cluster = \"", "cluster = \"other-")?;
+    for verb in [&["check"][..], &["go"], &["migrate", "--yes"], &["rollback", "--yes"]] {
+        let output = machines.operator.run(verb).await?;
         let is_refused = !output.succeeded()
             && output.text.contains("is for cluster other-")
             && cluster.is_governed_by_broker().await;
-        run.check(&format!("`{verb}` refuses another cluster than the file's"), is_refused, output);
+        cluster.run.check(&format!("`{}` refuses another cluster than the file's", verb[0]), is_refused, output);
     }
-    edit_file(run, "cluster = \"other-", "cluster = \"")?;
-
-    cluster.operator.require(&["go"]).await?;
-    cluster.wait_until_in_sync().await?;
-    check_defaults(&cluster, "under-ours").await?;
-    for id in 0..cluster.brokers.len() {
-        cluster.move_to_kraft_mode(id, &[]).await?;
-    }
-    cluster.operator.require(&["finalize", "--yes"]).await?;
-    cluster.operator.require(&["hand-over", "--to", "4.4"]).await?;
-
-    run.step("Kafka's controllers start");
-    let kafka = run.lab.kafka(Release::V4).await?;
-    let kafkas = ids.map(|id| {
-        let spec = ServerSpec::new(&kafka, format!("controller-{id}"), &run.folder, Properties::new());
-        KafkaServer::start(ServerSpec { file: Some(run.folder.join(format!("data/{id}/kafka.properties"))), ..spec })
-    });
-    let _kafkas = futures::future::try_join_all(kafkas).await.map_err(failed("Kafka's controllers do not start"))?;
-    check_defaults(&cluster, "under-kafkas").await?;
-
-    run.step("the features are raised, and a broker is restarted again");
-    cluster.raise_metadata_version().await?;
-    cluster.brokers[1].stop().await?;
-    let started = cluster.brokers[1].start_in_kraft_mode().await;
-    run.check("it starts", started.is_ok(), started.err().map_or_else(|| "it does".to_owned(), |it| it.to_string()));
-    cluster.check_works().await
+    machines.edit_file("cluster = \"other-", "cluster = \"").map(drop)
 }
 
 /// Creates a topic, and leaves its partitions and replicas to the controller.

@@ -21,8 +21,8 @@ const LOGINS: usize = 9;
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let SecuredCluster { cluster, clients, .. } = &SecuredCluster::start(run, "").await?;
     let zookeeper = format!("--zookeeper={}", cluster.zookeeper.server.address());
-    let preflight = cluster.operator.run(&["preflight", &zookeeper]).await?;
-    run.check("`preflight` warns that anyone may register", preflight.text.contains("BROKER_LIST_OPEN"), &preflight);
+    let preflight = cluster.operator.run(&["check", &zookeeper]).await?;
+    run.check("`check` warns that anyone may register", preflight.text.contains("BROKER_LIST_OPEN"), &preflight);
 
     let listeners = cluster.brokers[0].settings.get("listeners").unwrap_or_default().split(',');
     let real = listeners.filter_map(|it| it.strip_prefix("INTERNAL://127.0.0.1:")?.parse().ok()).next();

@@ -63,7 +63,7 @@ async fn ask_for_password(cluster: &Cluster<'_>) -> Result<(), Failure> {
     let port = port()?;
     let impostor = TcpListener::bind(("127.0.0.1", port)).await.map_err(|error| Failure::failed(error.to_string()))?;
     while_registered(cluster, &[("PLAINTEXT", "SASL_PLAINTEXT", port)], None, async || {
-        for verb in ["preflight", "plan", "rehearse"] {
+        for verb in ["check", "rehearse"] {
             let (command, mut heard) = ([verb, &flags[0], &flags[1]], Vec::new());
             let output = tokio::select! {
                 output = operator.run(&command) => output?,
@@ -105,16 +105,24 @@ async fn inject_commands(cluster: &Cluster<'_>) -> Result<(), Failure> {
     let listeners = [("PLAINTEXT", "PLAINTEXT", port()?), (listener, "PLAINTEXT", port()?)];
     let flags = [&format!("--zookeeper={}", zookeeper.server.address()), "--inter-broker-listener=PLAINTEXT"];
     while_registered(cluster, &listeners, Some(rack), async || {
-        let plan = operator.require(&["plan", flags[0], flags[1]]).await?.text;
-        let commands: Vec<_> = plan.lines().filter_map(|line| line.trim().strip_prefix("$ ")).collect();
-        let script = commands.join("\n").replace("/etc/zk2kraft/", "").replace("kafka-server-start.sh", "zk2kraft");
+        let page = format!("--plan={}", run.folder.join("plan.html").display());
+        let output = operator.run(&["check", flags[0], flags[1], &page, "--rehearse=false", "--json"]).await?;
+        let (object, plan) = (output.object(), output.text);
+        let commands: Vec<_> = object["plan"]["steps"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|step| step["command"].as_str())
+            .collect();
+        let script = commands.join("\n");
         let script = format!("zk2kraft() {{ :; }}\n{script}");
         let ended = Command::new("sh").args(["-c", &script]).current_dir(&run.folder).status();
         let has_run = run.folder.join("INJECTED").exists();
-        let is_harmless = plan.contains(listener) && ended.is_ok_and(|it| it.success()) && !has_run;
+        let is_harmless =
+            plan.contains(listener) && !commands.is_empty() && ended.is_ok_and(|it| it.success()) && !has_run;
         let seen =
             format!("{} commands; the injected one has {}run", commands.len(), if has_run { "" } else { "not " });
-        run.check("a listener's name is no shell syntax in the commands of `plan`", is_harmless, seen);
+        run.check("a listener's name is no shell syntax in the commands of the plan", is_harmless, seen);
 
         let forged = plan.lines().filter(|line| line.contains('\x1b') || line.trim().starts_with("$ forged")).count();
         let is_escaped = forged == 0 && plan.contains("forged");

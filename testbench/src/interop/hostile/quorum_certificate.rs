@@ -26,9 +26,9 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     // Until the file `mended` exists, 3001 is down and alice runs 3002.
     cluster.controllers.precede_with(&shell_command!(
         r#"cd {}; holder=controller
-        [ -e mended ] || case "$2" in *3001.properties) exit;; *3002.properties) holder=alice;; esac
-        cat $holder.key $holder.pem > "$2.pem"
-        printf 'zk2kraft.quorum.ssl.%s\n' truststore.location=ca.pem keystore.location="$2.pem" >> "$2""#,
+        [ -e mended ] || case "$3" in *3001.properties) exit;; *3002.properties) holder=alice;; esac
+        cat $holder.key $holder.pem > "$3.pem"
+        printf 'zk2kraft.quorum.ssl.%s\n' truststore.location=ca.pem keystore.location="$3.pem" >> "$3""#,
         run.folder
     ))?;
 

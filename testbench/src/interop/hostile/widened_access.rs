@@ -9,7 +9,7 @@ use crate::interop::lab::port;
 
 const SUPER_USERS: &str = "super.users";
 
-/// A name that no resolver knows (RFC 2606). Nothing listens there: only `preflight` gets it.
+/// A name that no resolver knows (RFC 2606). Nothing listens there: only `check` gets it.
 const UNKNOWN_HOST: &str = "controller.invalid";
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
@@ -29,7 +29,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let (file, relay) = (run.folder.join("exposed.properties"), format!("3000@{UNKNOWN_HOST}:{}", port()?));
     let exposed = cluster.controllers.settings.clone().with(&keys::relay("PLAINTEXT"), relay);
     exposed.write(&file).map_err(Failure::unwritten(&file))?;
-    let preflight = cluster.operator.run(&["preflight", "--zookeeper-config", &file.display().to_string()]).await?;
+    let preflight = cluster.operator.run(&["check", "--zookeeper-config", &file.display().to_string()]).await?;
     let is_named = preflight.was_refused() && preflight.text.contains("RELAY_EXPOSED");
     run.check(
         "a listener on the loopback interface is not relayed at a host that can't be resolved",

@@ -169,7 +169,7 @@ impl Kafkas {
         KafkaDir::at(Path::new(&path))?.ok_or_else(|| Failure::failed(format!("no controller has run in {path}")))
     }
 
-    /// Compares every znode with the leader's log, like `zk2kraft verify`, while the controllers run. Returns how many
+    /// Compares every znode with the leader's log, like `zk2kraft step verify`, while the controllers run. Returns how many
     /// were compared, and what differs or is still awaited; `None` if there is no ZooKeeper to compare with.
     pub(super) async fn verify(&self, leader: i32) -> Result<Option<(u64, Option<String>)>, Failure> {
         let Some(zookeeper) = &self.zookeeper else { return Ok(None) };

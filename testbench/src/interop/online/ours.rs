@@ -1,4 +1,4 @@
-//! Our controllers: three `migrate` processes, and the verbs that talk to them.
+//! Our controllers: three `controller` processes, and the verbs that talk to them.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -2,26 +2,23 @@
 //! while clients produce and consume, and everything is still there afterwards.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use controller::failure::Failure;
 use serde::Serialize;
 use store_zk::client::config::{Credentials, Secret};
 use zk2kraft::cli::{Shell, columns};
 
-use super::controllers::{Controllers, Listeners, Whose};
-use super::roll::{present, restart};
 use super::tools::KafkaTools;
 use super::workload::{Outcome, Plan, Workload};
 use super::{PASSWORD, USER};
+use crate::harness::{Machines, Run};
 use crate::interop::boot::{first_user, owners};
-use crate::interop::controllers_login::ControllersLogin;
-use crate::interop::lab::raise_metadata_version;
+use crate::interop::lab::read_metadata_version;
 use crate::interop::view::{ClusterAddress, View, login};
 use crate::interop::{ClusterSpec, Lab, PopulateOptions, ZkModeCluster, populate};
 use crate::kafka::{Kafka, Release};
+use crate::own::program;
 
-const BROKERS: [i32; 2] = [0, 1];
 /// Number of partitions of the largest topic.
 const PARTITIONS: i32 = 6;
 
@@ -74,17 +71,15 @@ impl Tour {
     }
 }
 
-/// Migrates a cluster completely, and reports each step.
+/// Migrates a cluster completely with the commands of README, and shows each with its output.
 ///
 /// # Errors
 /// A server or a tool fails.
 pub async fn tour(shell: &Shell) -> Result<Tour, Failure> {
     let lab = &Lab::new(shell)?;
     let (old, new) = (lab.kafka(Release::V3_9).await?, lab.kafka(Release::V4).await?);
-    let listeners = Listeners::new(ControllersLogin::default())?.among_brokers()?;
-    let step = |number: u32, what: &str| shell.say(format_args!("{number}. {what}"));
 
-    step(1, "a cluster of Kafka 3.9 on ZooKeeper: two brokers, every kind of metadata, messages");
+    shell.say("A cluster of Kafka 3.9 on ZooKeeper: two brokers, every kind of metadata, messages");
     let mut cluster = ZkModeCluster::start(lab, "tour", spec(&old)).await?;
     let content = PopulateOptions { partitions: PARTITIONS, absent_broker: false, single_brokers: false };
     let made = populate(lab, &cluster, &content).await?;
@@ -113,43 +108,30 @@ pub async fn tour(shell: &Shell) -> Result<Tour, Failure> {
         is_old: false,
     };
     let mut before = View::of(&asked).await?;
-    shell.say("   from now on, clients produce, consume and use transactions, until the end");
-    let online = KafkaTools::new(&cluster);
+    shell.say("From now on, clients produce, consume and use transactions, until the end");
 
-    step(2, "our three controllers take over: the metadata is copied, and every change is dual-written");
-    let began = Instant::now();
-    let mut controllers = Controllers::start(lab, Whose::Ours, &cluster, &listeners).await?;
-    controllers.ours()?.go(None).await?;
-    controllers.dual_write().await?;
-    shell.say(format_args!("   {:.1} s", began.elapsed().as_secs_f64()));
-
-    step(3, "each broker is restarted once, without ZooKeeper and with Kafka 4");
-    let mut roll = controllers.ours()?.roll(&present(&cluster, &BROKERS)?)?;
-    for id in BROKERS {
-        let settings = roll.asked_for(id).await?;
-        let at = cluster.position(id)?;
-        cluster.brokers[at].upgrade(&new);
-        restart(&mut cluster, &online, id, |properties| *properties = settings).await?;
-        roll.started(id)?;
+    let run = Run::new(Lab::new(shell)?, "operator", &program()?, false)?.quiet();
+    let mut machines = Machines::new(&run).await?;
+    machines.is_shown = true;
+    let file = cluster.folder().join("broker-0.properties");
+    machines.init(&mut cluster, &file).await?;
+    shell
+        .say("\n(All servers share this machine, so the demo now puts its own paths and commands into zk2kraft.toml.)");
+    for verb in [&["check"][..], &["migrate", "--brokers", "0", "--yes"], &["status"], &["migrate", "--yes"]] {
+        machines.require(&mut cluster, verb).await?;
     }
-    roll.finish().await?;
-
-    step(4, "the migration is finalized, and ZooKeeper is switched off");
-    controllers.finalize().await?;
+    shell.say("\nZooKeeper is switched off");
     cluster.zookeeper.kill();
-
-    step(5, "Apache Kafka's own controllers replace ours, and metadata.version is upgraded to that of Kafka 4");
-    controllers.hand_over(&new, None).await?;
-    let metadata_version = raise_metadata_version(&new, &cluster.bootstrap()).await?;
-    online.online().await?;
+    let metadata_version = read_metadata_version(&new, &cluster.bootstrap()).await?;
+    KafkaTools::new(&cluster).online().await?;
 
     let mut after = View::of(&asked).await?;
     for view in [&mut before, &mut after] {
         view.forget(|_, line| KAFKAS_OWN.iter().any(|config| line.contains(config)));
     }
-    shell.say("   the clients stop, and every message is checked");
+    shell.say("The clients stop, and every message is checked");
     let clients = workload.stop().await?;
-    drop(controllers);
+    drop(machines);
     let (before_counts, after_counts) = (before.counts(), after.counts());
     let count = |counts: &BTreeMap<&'static str, usize>, kind| counts.get(kind).copied().unwrap_or_default();
     let shown = before_counts.keys().map(|kind| (*kind, [count(&before_counts, kind), count(&after_counts, kind)]));

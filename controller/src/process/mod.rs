@@ -1,0 +1,269 @@
+//! The controller itself: what it consists of, its start and its stop.
+
+mod operations;
+mod status;
+mod wiring;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use broker_service::serve::{BrokerService, Serving};
+use broker_service::write::{MetadataWriter, Turns};
+use fencing::Quorum;
+use kafka_config::definitions::ConfigDefs;
+use metadata_core::error::{Error, ErrorKind};
+use metadata_core::image::MetadataImage;
+use metadata_core::leadership::ZkWatermark;
+use metadata_core::metadata_version::MetadataVersion;
+use migration::gate::Gate;
+use migration::{MigrationHandle, Status};
+use store_kraft::{Attended, KraftLog, QuorumLog};
+use store_zk::client::ZkConnector;
+use store_zk::client::config::ZkSettings;
+use store_zk::{ZkStore, ZkStoreOptions};
+use tokio::sync::{Mutex, watch};
+use tokio::task::JoinHandle;
+
+use crate::before::secret::secret_of;
+use crate::changes::Rules;
+use crate::compare::estimate;
+use crate::directory::data_dir::{DataDir, who_holds};
+use crate::failure::Failure;
+use crate::hand_over::{HandedOver, Successor};
+use crate::monitoring::Scrapers;
+use crate::options::ControllerOptions;
+use crate::report::chronicle::Chronicle;
+use crate::report::measured::Measured;
+use crate::report::tool_requests::ToolRequests;
+use crate::roll::{Permits, Restarts};
+use crate::rollback::GivingBack;
+use crate::rollback::seal::Seal;
+use crate::settings::SettingsCheck;
+use crate::takeover::Verdict;
+
+/// Checks the value of a topic's config as brokers do, for imports.
+pub fn check_topic_config(name: &str, value: &str) -> Result<(), String> {
+    ConfigDefs::topic().check_value(name, value).map_err(|reason| reason.to_string())
+}
+
+/// The store of a ZooKeeper, as a controller of `quorum` sees it. Nothing is opened yet.
+pub fn zk_store(
+    connector: Arc<dyn ZkConnector>,
+    settings: &ZkSettings,
+    quorum: Arc<dyn Quorum>,
+    metadata_version: MetadataVersion,
+    deletions_share_max: Option<f64>,
+) -> ZkStore {
+    ZkStore::new(connector, store_options(settings, quorum, metadata_version, deletions_share_max))
+}
+
+fn store_options(
+    settings: &ZkSettings,
+    quorum: Arc<dyn Quorum>,
+    metadata_version: MetadataVersion,
+    deletions_share_max: Option<f64>,
+) -> ZkStoreOptions {
+    let defaults = ZkStoreOptions::of(quorum);
+    ZkStoreOptions {
+        metadata_version,
+        secret: secret_of(settings),
+        check_topic_config,
+        delete_topics: settings.delete_topics,
+        secure: settings.secure_acls,
+        deletions_share_max: deletions_share_max.unwrap_or(defaults.deletions_share_max),
+        ..defaults
+    }
+}
+
+/// This controller's migration flag: on, unless the configuration turns it off.
+pub(crate) fn enabled(settings: &ZkSettings) -> bool {
+    settings.migration_enable.unwrap_or(true)
+}
+
+/// Why a data directory was not opened. `of_several`: it belongs to one of several controllers.
+pub(crate) fn not_opened(error: Error, path: &Path, of_several: bool) -> Failure {
+    if let Some(holder) = who_holds(path) {
+        return holder;
+    }
+    if error.kind() == ErrorKind::Unavailable {
+        let source = std::error::Error::source(&error).and_then(|source| source.downcast_ref::<std::io::Error>());
+        let step = match source.map(std::io::Error::kind) {
+            Some(std::io::ErrorKind::AddrInUse) => "free that port, or choose another one in zk2kraft.quorum.listener",
+            _ => "fix the problem, then start it again",
+        };
+        return Failure::from(error).while_doing("the controller can't start").next(step);
+    }
+    let path = path.display();
+    let what_is_sound =
+        format!("`zk2kraft tool dump-log {path}` shows what is sound (for a snapshot, give it the file)");
+    let step = match error.kind() {
+        // The error says how to rebuild one of several controllers. A copy of its directory must not take part again.
+        ErrorKind::Corrupt if of_several => what_is_sound,
+        ErrorKind::Corrupt => {
+            format!(
+                "{what_is_sound}; go on with the newest sound copy, or without one as docs/cli/rollback.md says for lost directories"
+            )
+        }
+        _ => "check --data-dir".to_owned(),
+    };
+    Failure::from(error).while_doing(format!("can't open the data directory {path}")).next(step)
+}
+
+/// Refuses a data directory that was rolled back or handed over. `of_several`: it belongs to one of several controllers.
+fn check_not_ended(path: &Path, of_several: bool) -> Result<(), Failure> {
+    Seal::check(path, of_several)?;
+    HandedOver::check(path)
+}
+
+/// A running controller.
+pub struct Controller {
+    pub(crate) log: Arc<dyn QuorumLog>,
+    pub(crate) store: Arc<ZkStore>,
+    pub(crate) measured: Arc<Measured>,
+    pub(crate) handle: MigrationHandle,
+    pub(crate) chronicle: Chronicle,
+    tool_requests: ToolRequests,
+    running: Mutex<Option<JoinHandle<metadata_core::error::Result<()>>>>,
+    /// Decides what may be written now.
+    gate: Gate,
+    /// Lets one writer in at a time. Closed while this controller itself rolls back or hands over, and afterwards.
+    pub(crate) turns: Turns,
+    writer: MetadataWriter,
+    pub(crate) rules: Rules,
+    /// The brokers' listeners at which clients find this controller as if it were a broker.
+    pub(crate) found_at: BTreeSet<String>,
+    pub(crate) data_dir: DataDir,
+    pub(crate) connector: Arc<dyn ZkConnector>,
+    /// Everything that a rollback needs.
+    pub(crate) giving_back: GivingBack,
+    /// How the takeover of brokers without migration settings ended; `None` if this controller can't take any over.
+    pub(crate) takeover: Option<Arc<watch::Sender<Option<Verdict>>>>,
+    /// How brokers were before their restart; `None` if this controller serves none.
+    pub(crate) restarts: Option<Arc<Restarts>>,
+    /// Compares this controller's settings with the brokers'; `None` if it serves none.
+    pub(crate) settings_check: Option<Arc<SettingsCheck>>,
+    /// Which brokers operators are about to restart.
+    pub(crate) permits: Permits,
+    /// The clients of `/metrics` that a hand-over waits for.
+    pub(crate) scrapers: Scrapers,
+    /// The Apache Kafka controller that would replace this one.
+    pub(crate) successor: Option<Successor>,
+    settings: ZkSettings,
+    _attended: Vec<Attended>,
+    /// Answers brokers, until the controller stops.
+    serving: std::sync::Mutex<Option<(Serving, Attended)>>,
+}
+
+impl Controller {
+    /// Opens the log, waits until it leads, and starts the migration. Must be called within a tokio runtime.
+    ///
+    /// # Errors
+    /// The directory is in use, damaged, or can't be read; a rollback sealed it; the log holds passwords that could not
+    /// be written to ZooKeeper; or it is to serve a cluster with access control entries, and
+    /// `authorizer.class.name` is not set.
+    pub async fn start(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
+        check_not_ended(&data_dir.path, options.peers.is_some())?;
+        Self::open(options, data_dir).await
+    }
+
+    /// [`Self::start`] on a log that is open already, and announces [`ControllerOptions::announcement`]. Only small files
+    /// are kept in `data_dir`, and [`ControllerOptions::peers`] is not used.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_on(
+        log: Arc<dyn QuorumLog>,
+        options: ControllerOptions,
+        data_dir: DataDir,
+    ) -> Result<Self, Failure> {
+        check_not_ended(&data_dir.path, log.quorum().members.len() > 1)?;
+        wiring::start_controller(log, options, data_dir).await
+    }
+
+    /// [`Self::start`] for the rollback itself: also in a directory that a rollback has sealed.
+    pub(crate) async fn open(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
+        let opened = KraftLog::open(options.log_options(&data_dir)).await;
+        let log = opened.map_err(|error| not_opened(error, &data_dir.path, options.peers.is_some()))?;
+        let recovery = log.recovery();
+        for damage in [&recovery.torn_raft_log, &recovery.torn_kafka_log].into_iter().flatten() {
+            tracing::info!("{damage}: it was cut off, and nothing that was acknowledged is lost");
+        }
+        if let Some(reason) = &recovery.cache {
+            tracing::warn!("the cache in the data directory is rebuilt: {reason}");
+        }
+        wiring::start_controller(Arc::new(log), options, data_dir).await
+    }
+
+    /// The cluster's present metadata.
+    pub fn image(&self) -> MetadataImage {
+        self.log.image()
+    }
+
+    /// The migration's status, to look at or to wait on.
+    pub fn watch(&self) -> watch::Receiver<Status> {
+        self.handle.watch()
+    }
+
+    /// Returns when the migration has ended by itself, because the log has stopped.
+    pub async fn ended(&self) -> Failure {
+        let mut status = self.watch();
+        while status.changed().await.is_ok() {}
+        let running = self.running.lock().await.take();
+        match running {
+            None => std::future::pending().await,
+            Some(running) => match running.await {
+                Ok(Err(error)) => Failure::from(error).while_doing("the controller has stopped"),
+                Ok(Ok(())) => std::future::pending().await,
+                Err(error) => Failure::damaged("the controller has stopped")
+                    .because(&error)
+                    .next("report this, with the lines above it"),
+            },
+        }
+    }
+
+    /// Stops the controller: what is in flight is given up or settled, the log is synced and closed, and the directory
+    /// is released.
+    ///
+    /// # Errors
+    /// The log had stopped before, or could not be synced. Nothing that was acknowledged is lost.
+    pub async fn stop(&self) -> Result<(), Failure> {
+        self.stand_still().await;
+        self.log.shutdown().await.map_err(|error| Failure::from(error).while_doing("the log did not close cleanly"))
+    }
+
+    /// The service that answers brokers, if there is one.
+    pub(crate) fn service(&self) -> Option<Arc<BrokerService>> {
+        let serving = self.serving.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        serving.as_ref().map(|(serving, _)| Arc::clone(&serving.service))
+    }
+
+    /// Stops serving brokers, and stops writing.
+    pub(crate) async fn stand_still(&self) {
+        self.serving.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
+        self.handle.stop();
+        if let Some(running) = self.running.lock().await.take() {
+            match running.await {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => tracing::debug!(%error, "the migration ended"),
+                Err(error) => tracing::error!(%error, "the migration ended"),
+            }
+        }
+    }
+
+    /// The most that ZooKeeper has confirmed, as far as this controller knows. A ZooKeeper with less counts as restored
+    /// from a backup.
+    pub fn zookeeper_watermark(&self) -> Option<ZkWatermark> {
+        *self.log.zookeeper_watermark().borrow()
+    }
+
+    /// Znodes read from ZooKeeper so far, for whatever reason.
+    pub fn znodes_read(&self) -> u64 {
+        self.store.read_totals().znodes
+    }
+
+    /// About how many znodes are read by a walk over everything in the log.
+    pub fn znodes_expected(&self) -> u64 {
+        estimate(&self.log.image())
+    }
+}

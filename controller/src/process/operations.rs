@@ -1,0 +1,222 @@
+//! What an operator can ask a running controller to do: a change, another set of voters, the finalization, a comparison, a repair.
+
+use std::time::Duration;
+
+use broker_service::serve::alive;
+use metadata_core::error::{Error, ErrorKind, Outcome};
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
+use metadata_core::record::ZkMigrationState;
+use migration::Held;
+use migration::finalization::{Finalization, FinalizeOptions};
+use migration::gate::GateStatus;
+use tokio::time::timeout;
+
+use crate::change::Change;
+use crate::changes::{self};
+use crate::compare::{Compared, Showing, compare};
+use crate::control::{ChangesMade, Reporter};
+use crate::failure::Failure;
+use crate::quorum::{QuorumReport, lead, members_unchanged};
+use crate::report::modes::BrokerModes;
+use crate::report::refusal::reasons_of;
+use crate::report::{FinalizeChecks, FinalizeReport, SyncedReport, VerifyReport};
+
+use super::Controller;
+
+/// How long dual-write may take to settle what is in flight, before a comparison gives up.
+const SETTLE_MAX: Duration = Duration::from_secs(60);
+/// How many settings are compared again, because brokers may change them during a comparison.
+const CHANGING_MAX: usize = 10_000;
+/// How often they are compared again. A setting that a broker changes every few milliseconds still differs then.
+const LOOKS_AT_SETTINGS: u32 = 10;
+
+/// How long it may take to bring ZooKeeper in line with the log.
+const MEND_MAX: Duration = Duration::from_secs(1800);
+
+impl Controller {
+    /// Makes one change. Returns when it is committed; ZooKeeper follows. An administrative change waits while
+    /// ZooKeeper is too far behind, for 30 s at most.
+    ///
+    /// # Errors
+    /// The change breaks a rule, or can't be made now.
+    pub async fn change(&self, change: &Change) -> Result<ChangesMade, Failure> {
+        lead(&*self.log).await?;
+        changes::ready(self.log.as_ref()).await?;
+        let there = |image: &MetadataImage| match self.rules.serves {
+            true => alive(&self.handle, image),
+            false => self.watch().borrow().brokers.keys().copied().collect(),
+        };
+        changes::make(&self.writer, &self.rules, there, change).await
+    }
+
+    /// Makes random changes, many in flight.
+    ///
+    /// # Errors
+    /// The first change that failed.
+    #[cfg(feature = "test-requests")]
+    pub async fn random_changes(&self, count: u64, seed: u64, reporter: &Reporter) -> Result<ChangesMade, Failure> {
+        lead(&*self.log).await?;
+        if self.takeover.is_some() {
+            return Err(Failure::failed(
+                "no random changes can be made: these controllers take over brokers without migration settings",
+            )
+            .why("brokers in ZooKeeper mode decide settings, and random ones in the log would be reverted")
+            .next("make changes with Kafka's tools, through any broker"));
+        }
+        let entrance = crate::random_changes::Entrance { gate: self.gate.clone(), turns: self.turns.clone() };
+        crate::random_changes::make_random(self.log.as_ref(), &entrance, count, seed, reporter).await
+    }
+
+    /// Adds a controller that waits to be added to the voters of the quorum. Returns the new state of the quorum.
+    ///
+    /// # Errors
+    /// This controller does not lead, the other can't be reached or refuses, or it is not known whether it was added.
+    pub async fn add_voter(&self, id: NodeId, address: &str) -> Result<QuorumReport, Failure> {
+        lead(&*self.log).await?;
+        self.log.add_voter(id, address).await.map_err(members_unchanged)?;
+        Ok(self.quorum())
+    }
+
+    /// Removes a member of the quorum. Returns the new state of the quorum.
+    ///
+    /// # Errors
+    /// This controller does not lead, it is not a member or the only voter, or it is not known whether it was removed.
+    pub async fn remove_voter(&self, id: NodeId) -> Result<QuorumReport, Failure> {
+        lead(&*self.log).await?;
+        self.log.remove_voter(id).await.map_err(members_unchanged)?;
+        Ok(self.quorum())
+    }
+
+    pub(crate) fn quorum(&self) -> QuorumReport {
+        QuorumReport::of(&self.log.quorum(), self.log.image().position().end_offset.0)
+    }
+
+    /// The figures of the gate before the log.
+    pub fn gate(&self) -> GateStatus {
+        self.gate.status()
+    }
+
+    /// Finalizes the migration.
+    ///
+    /// # Errors
+    /// Blocked, with every reason; or it is unknown whether it happened. A finalization can't be undone.
+    pub async fn finalize(&self, despite_brokers: bool) -> Result<FinalizeReport, Failure> {
+        self.finalize_with(FinalizeOptions { despite_brokers, dry_run: false }).await
+    }
+
+    /// Checks everything that [`Self::finalize`] checks, and lets the migration go on.
+    ///
+    /// # Errors
+    /// Blocked, with every reason.
+    pub async fn check_finalize(&self, despite_brokers: bool) -> Result<FinalizeReport, Failure> {
+        self.finalize_with(FinalizeOptions { despite_brokers, dry_run: true }).await
+    }
+
+    async fn finalize_with(&self, options: FinalizeOptions) -> Result<FinalizeReport, Failure> {
+        lead(&*self.log).await?;
+        if !self.is_proved() {
+            return Err(Failure::blocked(
+                "the migration can't be finalized yet: the brokers have not shown that they work with the new \
+                 controllers",
+            )
+            .next("`zk2kraft step go` returns once they have, or once they have their own controller back"));
+        }
+        let already = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
+        let asked = self.handle.finalize(options).await;
+        let asked = asked.map_err(|error| {
+            let status = self.watch().borrow().clone();
+            let what = match error.outcome() {
+                Outcome::NotApplied => "the migration is not finalized",
+                Outcome::Unknown => "it is not known whether the migration is finalized",
+            };
+            Failure::from(error)
+                .while_doing(what)
+                .whys(reasons_of(&status))
+                .next("see `status` for the reason, and wait for DUAL_WRITE")
+        })?;
+        match asked {
+            Finalization::Done(end) => {
+                Ok(FinalizeReport { end_offset: end.end_offset.0, already: already || options.dry_run, checked: None })
+            }
+            Finalization::Possible { compared } => {
+                let image = self.log.image();
+                let checked = FinalizeChecks {
+                    cluster_id: self.data_dir.cluster_id.clone(),
+                    zookeeper: self.connector.describe(),
+                    compared,
+                    modes: BrokerModes::of(&image),
+                    out_of_step: self.quorum().out_of_step(),
+                };
+                Ok(FinalizeReport { end_offset: image.position().end_offset.0, already, checked: Some(checked) })
+            }
+            Finalization::Refused(blockers) => {
+                Err(Failure::blocked("the migration can't be finalized yet, and dual-write goes on")
+                    .whys(self.restore_warning(&self.watch().borrow()))
+                    .whys(blockers.iter().map(ToString::to_string))
+                    .next("fix these problems, then run the same command again"))
+            }
+        }
+    }
+
+    /// Pauses dual-write, and compares every znode with the image that ZooKeeper then holds.
+    ///
+    /// # Errors
+    /// Dual-write is not running, or ZooKeeper can't be accessed. A difference is not an error.
+    pub async fn verify(&self, showing: Showing, reporter: &Reporter) -> Result<VerifyReport, Failure> {
+        lead(&*self.log).await?;
+        let mut held = self.held_for_comparison().await?;
+        let zookeeper = Compared { store: &self.store, connector: self.connector.as_ref(), settings: &self.settings };
+        let everything = Showing { differences_max: showing.differences_max.max(CHANGING_MAX), ..showing };
+        let log_end = self.log.image().position().end_offset.0;
+        let mut report = compare(zookeeper, &held.image, log_end, everything, reporter).await?;
+        for _ in 0..LOOKS_AT_SETTINGS {
+            // Brokers in ZooKeeper mode may have written these since dual-write was paused.
+            let changing = report.settings_that_differ();
+            if changing.is_empty() || !self.handle.watch().borrow().dual_write.shares_settings {
+                break;
+            }
+            drop(held);
+            held = self.held_for_comparison().await?;
+            let differ = self.store.settings_that_differ(&held.image, &changing).await.map_err(|error| {
+                Failure::from(error).while_doing("can't compare what brokers have changed meanwhile")
+            })?;
+            report.leave_out(&(&changing - &differ));
+        }
+        report.differences.truncate(showing.differences_max);
+        Ok(report)
+    }
+
+    async fn held_for_comparison(&self) -> Result<Held, Failure> {
+        let held = timeout(SETTLE_MAX, self.handle.hold()).await.map_err(|_| {
+            Failure::failed("can't compare now")
+                .why(format!("dual-write did not settle within {} s", SETTLE_MAX.as_secs()))
+                .next("see `status` for the reason, then try again")
+        })?;
+        held.map_err(|error| {
+            Failure::from(error)
+                .while_doing("can't compare now")
+                .next("see `status` for the reason, and wait for DUAL_WRITE")
+        })
+    }
+
+    /// Brings ZooKeeper in line with the log, whatever other clients have written there; if it went back in time, also
+    /// the settings that it otherwise decides. Returns what was compared and written.
+    ///
+    /// # Errors
+    /// Dual-write is not running, or ZooKeeper can't be accessed.
+    pub async fn mend(&self) -> Result<SyncedReport, Failure> {
+        lead(&*self.log).await?;
+        self.store.request_repair_after_restore();
+        let mended = timeout(MEND_MAX, self.handle.mend()).await.unwrap_or_else(|_| {
+            let message = format!("it took longer than {} minutes", MEND_MAX.as_secs() / 60);
+            Err(Error::not_applied(ErrorKind::Unavailable, message))
+        });
+        mended.map_err(|error| {
+            Failure::from(error)
+                .while_doing("ZooKeeper is not in line with the log yet")
+                .next("see `status` for the reason; the controller corrects ZooKeeper as soon as it can")
+        })?;
+        Ok(self.status().await.sync.unwrap_or_default())
+    }
+}

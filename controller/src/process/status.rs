@@ -1,0 +1,198 @@
+//! Gathers the status of a running controller.
+
+use std::time::{Duration, SystemTime};
+
+use metadata_core::id::TimestampMs;
+use metadata_core::leadership::Fence;
+use metadata_core::record::ZkMigrationState;
+use migration::gate::GateStatus;
+use migration::{State, Status};
+use store_zk::project::Projector;
+use tokio::time::Instant;
+
+use crate::compare::context;
+use crate::quorum::{QuorumReport, why_nobody_leads};
+use crate::report::modes::BrokerModes;
+use crate::report::{
+    BrokerReport, ClaimReport, ControllerReport, CopyReport, GateReport, StatusReport, SyncedReport, UnreadyReport,
+};
+
+use super::Controller;
+
+impl Controller {
+    /// The age of the first record that ZooKeeper lacks, in milliseconds: 0 if it lacks none, `None` if that is not
+    /// known.
+    async fn lag_ms(&self, status: &Status) -> Option<i64> {
+        let from = match status.lag_records()? {
+            0 => return Some(0),
+            _ => status.zookeeper_at?.end_offset,
+        };
+        let first = self.log.read(from, 1).await.ok()?.first()?.timestamp;
+        Some(age(first, SystemTime::now()))
+    }
+
+    /// What the operator must know if ZooKeeper went back in time. Only the leader's knowledge is current.
+    pub(crate) fn restore_warning(&self, status: &Status) -> Option<String> {
+        (status.leadership.is_some() && self.store.is_restored()).then(|| store_zk::RESTORED.to_owned())
+    }
+
+    /// The present status of this controller.
+    pub async fn status(&self) -> StatusReport {
+        let status = self.watch().borrow().clone();
+        let lag_ms = self.lag_ms(&status).await;
+        let image = self.log.image();
+        let end = image.position();
+        let quorum = self.log.quorum();
+        let leads = quorum.leader == Some(self.data_dir.node_id);
+        let claim = status.claimed.and_then(|claimed| match claimed.leadership.fence {
+            Fence::ZooKeeper(zk) => Some(ClaimReport {
+                zk_epoch: zk.epoch.0,
+                zk_version: zk.epoch_zk_version.0,
+                kraft_epoch: claimed.leadership.kraft.epoch.0,
+            }),
+            _ => None,
+        });
+        let report = StatusReport {
+            driver_state: status.state.to_string(),
+            migration_state: image.zk_migration_state().to_string(),
+            reason: self
+                .why_sealed()
+                .or(status.reason.as_ref().map(ToString::to_string))
+                .or_else(|| why_nobody_leads(&quorum)),
+            decision: status.decision.map(|decision| decision.to_string()),
+            warnings: self.with_setting_differences(
+                self.restore_warning(&status).into_iter().chain(status.warnings.iter().cloned()).collect(),
+            ),
+            since_ms: Some(self.chronicle.since_ms()),
+            waiting_ms: status.waiting.as_ref().map(|waiting| millis(waiting.since.elapsed())),
+            next_attempt_ms: status
+                .waiting
+                .as_ref()
+                .and_then(|waiting| waiting.next_attempt)
+                .map(|at| millis(at.saturating_duration_since(Instant::now()))),
+            zookeeper_may_go: image.zk_migration_state() == ZkMigrationState::PostMigration,
+            finalized_in_ms: status.finalizes_at.map(|at| millis(at.saturating_duration_since(Instant::now()))),
+            attempt: status.attempt,
+            cluster_id: self.data_dir.cluster_id.clone(),
+            node_id: self.data_dir.node_id.0,
+            data_dir: self.data_dir.path.display().to_string(),
+            process: Some(std::process::id()),
+            zookeeper: Some(self.connector.describe()),
+            metadata_version: image.features().metadata_version().map(|version| version.to_string()),
+            log_end_offset: end.end_offset.0,
+            log_epoch: end.epoch.0,
+            lag_records: status.lag_records(),
+            lag_ms,
+            claim,
+            dual_write_records: status.dual_write.records,
+            // Only the leader writes, and knows about ZooKeeper.
+            gate: leads.then(|| gate_report(self.gate())),
+            unrepresentable: Vec::new(),
+            unrepresentable_count: 0,
+            held_back: Vec::new(),
+            held_back_count: 0,
+            ignored_requests: self.tool_requests.reports(),
+            foreign_writes: self.store.foreign_writes(),
+            hold_given_up: self.log.hold_given_up(),
+            copy: CopyReport::of(
+                &status,
+                self.measured.times(),
+                self.store.last_import(),
+                self.chronicle.spent_in(State::ZkMigration).as_secs_f64(),
+            ),
+            sync: status
+                .sync
+                .as_ref()
+                .map(|sync| SyncedReport::of(sync, self.chronicle.spent_in(State::SyncKRaftToZk).as_secs_f64())),
+            topics: image.topics().len() as u64,
+            partitions: image.topics().partition_count() as u64,
+            brokers: status
+                .brokers
+                .iter()
+                .map(|(id, broker)| BrokerReport {
+                    id: id.0,
+                    endpoints: broker.endpoints.iter().map(|(name, at)| (name.clone(), at.to_string())).collect(),
+                    rack: broker.rack.clone(),
+                    malformed: broker.malformed.clone(),
+                })
+                .collect(),
+            modes: BrokerModes::of(&image),
+            taking_over: !self.is_proved(),
+            served: self.served(),
+            unready: unready(&status),
+            unserved_brokers: status.unserved.iter().map(|id| id.0).collect(),
+            controllers: status
+                .voters
+                .iter()
+                .map(|(id, told)| ControllerReport {
+                    id: id.0,
+                    migration_enabled: told.as_ref().map(|told| told.migration_enabled),
+                    metadata_versions: told.as_ref().map(|told| told.metadata_versions.to_string()),
+                    zookeeper_fingerprint: told
+                        .as_ref()
+                        .and_then(|told| told.zookeeper_fingerprint)
+                        .map(|fingerprint| fingerprint.to_string()),
+                })
+                .collect(),
+            quorum: Some(QuorumReport::of(&quorum, end.end_offset.0)),
+        };
+        if report.lag_records.is_none() {
+            return report;
+        }
+        let mut lost = Projector::new(&image, &context(&self.settings)).unrepresentable();
+        lost.extend(self.store.left_out());
+        report.lacking(&lost).holding_back(&self.store.held_back())
+    }
+}
+
+/// Every broker that keeps the migration waiting or has warnings, by id. Only the leader knows about all brokers.
+fn unready(status: &Status) -> Vec<UnreadyReport> {
+    let assessment = status.assessment.as_ref().filter(|_| status.leadership.is_some());
+    let standings = assessment.into_iter().flat_map(|assessment| &assessment.brokers);
+    let worth_a_word = standings.filter(|it| !it.unready.is_empty() || !it.warnings.is_empty());
+    worth_a_word
+        .map(|it| UnreadyReport {
+            id: it.facts.id.0,
+            registered: it.facts.registered.map(|registered| registered.epoch.0),
+            fenced: it.facts.registered.map(|registered| registered.fenced),
+            replicas: it.replicas,
+            reasons: it.unready.iter().map(ToString::to_string).collect(),
+            warnings: it.warnings.iter().map(ToString::to_string).collect(),
+        })
+        .collect()
+}
+
+fn gate_report(gate: GateStatus) -> GateReport {
+    GateReport {
+        lag_records_max: gate.budget.lag_records_max,
+        lag_ms_max: gate.budget.lag_ms_max,
+        closed_ms: gate.closed_ms,
+        waiting: gate.waiting,
+        waited: gate.waited,
+        timed_out: gate.timed_out,
+        zookeeper_blocking_kraft_ms: gate.zookeeper_blocking_kraft_ms,
+    }
+}
+
+fn millis(duration: Duration) -> i64 {
+    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
+}
+
+fn age(of: TimestampMs, now: SystemTime) -> i64 {
+    TimestampMs::from(now).0.saturating_sub(of.0).max(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::UNIX_EPOCH;
+
+    use super::*;
+
+    #[test]
+    fn a_record_is_as_old_as_the_time_since_it_was_written() {
+        let now = UNIX_EPOCH + Duration::from_millis(86_400_000);
+        assert_eq!(age(TimestampMs(86_399_950), now), 50);
+        assert_eq!(age(TimestampMs(0), now), 86_400_000);
+        assert_eq!(age(TimestampMs(86_400_001), now), 0, "clocks differ");
+    }
+}

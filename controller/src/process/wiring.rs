@@ -1,0 +1,333 @@
+//! Connects the parts of a controller, in the order in which they depend on each other: the checks before a start, the store, the
+//! migration, the writer, the service for brokers, and the tasks beside them.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use broker_registry::{OperatorsSettings, Service};
+use broker_service::channel::{Deliveries, TcpBrokerChannel};
+use broker_service::serve::{AdminOptions, AmongBrokers, ServeOptions, Serving};
+use broker_service::write::{MetadataWriter, Turns};
+use kafka_config::controller_config::keys;
+use metadata_core::id::NodeId;
+use metadata_core::metadata_version::MetadataVersionRange;
+use migration::gate::{DivergenceBudget, Gate};
+use migration::propagate::BrokerChannel;
+use migration::{Migration, MigrationHandle, MigrationOptions, Ports};
+use store_kraft::{Attended, QuorumLog};
+use store_zk::{ZkStore, ZkStoreOptions};
+use tokio::sync::{Mutex, watch};
+
+use super::{Controller, enabled, store_options};
+use crate::assigned::Assigned;
+use crate::before::access_lists::AccessListCheck;
+use crate::before::claim::CheckedFirst;
+use crate::before::secret::{SecretCheck, SecretOwed, check_secret, secret_of};
+use crate::before::start::{gather_start_facts, refuse_start};
+use crate::changes::Rules;
+use crate::directory::data_dir::DataDir;
+use crate::end_conditions::EndConditions;
+use crate::failure::Failure;
+use crate::hand_over::HandedOver;
+use crate::hand_over::quorum_seal::open_again;
+use crate::monitoring::Scrapers;
+use crate::options::{ControllerOptions, ServeBrokers};
+use crate::report::chronicle::Chronicle;
+use crate::report::measured::Measured;
+use crate::report::tool_requests::ToolRequests;
+use crate::roll::{Permits, Restarts};
+use crate::rollback::{GivingBack, follow_seal};
+use crate::settings::SettingsCheck;
+use crate::takeover::{Standing, Takeover};
+
+/// Starts a controller on a log that is open. If a check refuses the start, the log is closed.
+pub(super) async fn start_controller(
+    log: Arc<dyn QuorumLog>,
+    mut options: ControllerOptions,
+    data_dir: DataDir,
+) -> Result<Controller, Failure> {
+    if let Some(interceptor) = &options.interceptor {
+        options.connector = interceptor.connector(options.connector);
+    }
+    let settings_check = options.brokers.as_ref().map(|brokers| Arc::new(SettingsCheck::new(brokers)));
+    let secret_check = match check_start(log.as_ref(), &options, settings_check.as_deref()).await {
+        Ok(secret_check) => secret_check,
+        Err(failure) => {
+            if let Err(error) = log.shutdown().await {
+                tracing::error!(%error, "the log did not close cleanly");
+            }
+            return Err(failure);
+        }
+    };
+    // A log that already has a metadata version keeps it.
+    options.metadata_version = log.image().features().metadata_version().unwrap_or(options.metadata_version);
+    let restarts = options.brokers.as_ref().map(|brokers| {
+        Arc::new(Restarts::new(brokers.channel.clone(), brokers.inter_broker_listener.clone(), log.raft_dir()))
+    });
+    Wiring { log, options, data_dir, settings_check, restarts }.connect(secret_check).await
+}
+
+async fn check_start(
+    log: &dyn QuorumLog,
+    options: &ControllerOptions,
+    settings_check: Option<&SettingsCheck>,
+) -> Result<SecretCheck, Failure> {
+    let (ControllerOptions { connector, settings, brokers, .. }, image) = (options, log.image());
+    let secret_check = check_secret(&image, secret_of(settings).as_ref(), connector.as_ref()).await?;
+    if let (Some(brokers), Some(settings_check)) = (brokers, settings_check) {
+        let mut facts = gather_start_facts(&image, connector, settings, &brokers.facts).await?;
+        settings_check.add_answers_at_start(&mut facts, &image).await;
+        refuse_start(&facts, &image, settings)?;
+    }
+    Ok(secret_check)
+}
+
+/// What all parts are made from.
+struct Wiring {
+    log: Arc<dyn QuorumLog>,
+    options: ControllerOptions,
+    data_dir: DataDir,
+    /// These two exist if the controller serves brokers.
+    settings_check: Option<Arc<SettingsCheck>>,
+    restarts: Option<Arc<Restarts>>,
+}
+
+impl Wiring {
+    async fn connect(self, secret_check: SecretCheck) -> Result<Controller, Failure> {
+        let store = Arc::new(self.store());
+        let measured = Arc::new(Measured::new(Arc::clone(&store)));
+        let (ports, deliveries) = self.ports(&store, &measured, secret_check);
+        let (migration, handle) = Migration::new(ports, self.migration_options());
+        let chronicle = Chronicle::start(handle.watch());
+        let tool_requests = ToolRequests::watch(self.store(), &self.log, handle.watch());
+        let running = Mutex::new(Some(tokio::spawn(migration.run())));
+
+        let (gate, turns) = (Gate::over(&self.log.image(), DivergenceBudget::default()), Turns::default());
+        let giving_back = self.giving_back(&store, &handle, &turns);
+        let mut attended = self.attend_log(&giving_back, &gate)?;
+        let writer = self.writer(&gate, &turns, &handle);
+        attended.extend(self.attend_brokers());
+        let serving = match &self.options.brokers {
+            Some(brokers) => Some(self.serve(brokers, &handle, &writer, deliveries).await?),
+            None => None,
+        };
+        attended.push(self.log.attend("finishing a rollback", giving_back.clone().finish_interrupted_rollbacks()));
+        let takeover = serving.as_ref().filter(|_| self.takes_over()).map(|(serving, _)| Takeover {
+            own: self.data_dir.node_id,
+            log: Arc::clone(&self.log),
+            handle: handle.clone(),
+            service: Arc::clone(&serving.service),
+            giving_back: giving_back.clone(),
+            verdict: Arc::new(watch::Sender::new(None)),
+        });
+        let verdict = takeover.as_ref().map(|takeover| Arc::clone(&takeover.verdict));
+        attended.extend(takeover.map(|takeover| self.log.attend("seeing a takeover through", takeover.see_through())));
+
+        Ok(Controller {
+            rules: Rules { admin: self.admin_settings(), serves: self.options.brokers.is_some() },
+            found_at: self.among_brokers().iter().flat_map(|it| it.listeners.keys().cloned()).collect(),
+            takeover: verdict,
+            giving_back,
+            serving: std::sync::Mutex::new(serving),
+            log: self.log,
+            store,
+            measured,
+            handle,
+            chronicle,
+            tool_requests,
+            running,
+            gate,
+            turns,
+            writer,
+            data_dir: self.data_dir,
+            connector: self.options.connector,
+            restarts: self.restarts,
+            settings_check: self.settings_check,
+            permits: Permits::default(),
+            scrapers: Scrapers::default(),
+            successor: self.options.successor,
+            settings: self.options.settings,
+            _attended: attended,
+        })
+    }
+
+    fn among_brokers(&self) -> Option<&AmongBrokers> {
+        self.options.brokers.as_ref()?.among_brokers.as_ref()
+    }
+
+    /// Whether brokers without migration settings are taken over.
+    fn takes_over(&self) -> bool {
+        self.among_brokers().is_some()
+    }
+
+    fn store(&self) -> ZkStore {
+        let ControllerOptions { connector, settings, metadata_version, deletions_share_max, .. } = &self.options;
+        let options = ZkStoreOptions {
+            // Brokers without migration settings write to ZooKeeper without asking a controller.
+            brokers_write: self.takes_over(),
+            watermark: self.log.zookeeper_watermark(),
+            accepts_loss: self.options.accepts_loss,
+            ..store_options(settings, Arc::<dyn QuorumLog>::clone(&self.log), *metadata_version, *deletions_share_max)
+        };
+        ZkStore::new(Arc::clone(connector), options)
+    }
+
+    /// The migration's ports, and what its channel has delivered to the brokers.
+    fn ports(&self, store: &Arc<ZkStore>, measured: &Arc<Measured>, secret_check: SecretCheck) -> (Ports, Deliveries) {
+        let ControllerOptions { connector, settings, brokers, metadata_version, interceptor, .. } = &self.options;
+        let log = || Arc::<dyn QuorumLog>::clone(&self.log);
+        let channel = brokers.as_ref().zip(self.settings_check.clone()).map(|(brokers, rules)| {
+            let channel = TcpBrokerChannel::new(brokers.channel.clone()).with_settings_rules(rules);
+            channel.at(*metadata_version).with_topics_of(Arc::<ZkStore>::clone(store))
+        });
+        let deliveries = channel.as_ref().map(TcpBrokerChannel::deliveries).unwrap_or_default();
+        let secret = (secret_check == SecretCheck::NotYet).then(|| SecretOwed {
+            log: log(),
+            secret: secret_of(settings),
+            connector: Arc::clone(connector),
+            fits: AtomicBool::new(false),
+        });
+        let lists = brokers.is_some().then(|| AccessListCheck::new(log(), Arc::clone(connector), settings.clone()));
+        let conditions = EndConditions { log: log(), brokers: self.settings_check.clone().zip(self.restarts.clone()) };
+        let ports = Ports {
+            log: log(),
+            zookeeper: Arc::new(CheckedFirst { inner: Arc::<Measured>::clone(measured), secret, lists }),
+            projection: Arc::<ZkStore>::clone(store),
+            controllers: self.log.controllers(),
+            broker_ids: Box::new(store.broker_ids()),
+            assigned_replicas: Arc::new(Assigned(Arc::clone(store))),
+            channel: channel.map(|channel| Arc::new(channel) as Arc<dyn BrokerChannel>),
+            finalization_check: Some(Arc::new(conditions)),
+        };
+        match interceptor {
+            Some(interceptor) => (interceptor.ports(ports), deliveries),
+            None => (ports, deliveries),
+        }
+    }
+
+    fn migration_options(&self) -> MigrationOptions {
+        let (options, cluster_id) = (&self.options, &self.data_dir.cluster_id);
+        // Brokers that are taken over are asked directly for what matters about it.
+        let protocol = if self.takes_over() { Some(options.metadata_version) } else { options.inter_broker_protocol };
+        MigrationOptions {
+            migration_enable: enabled(&options.settings),
+            metadata_version: options.metadata_version,
+            service: match &options.brokers {
+                Some(_) => Service::Served,
+                None if options.unserved_brokers => Service::NoneByOperatorsWord,
+                None => Service::None,
+            },
+            registers_brokers: options.registers_brokers,
+            overrule_zk_governed: options.overrule_zk_governed,
+            zookeeper_fingerprint: Some(options.settings.fingerprint()),
+            inter_broker_listener: options.brokers.as_ref().map(|brokers| brokers.inter_broker_listener.clone()),
+            among_brokers: self.among_brokers().map(AmongBrokers::endpoints).unwrap_or_default(),
+            operator: OperatorsSettings {
+                // The id in /cluster/id, which every broker compares with its own.
+                cluster_id: Some(cluster_id.clone()),
+                inter_broker_protocol: protocol.map(MetadataVersionRange::only),
+                ..OperatorsSettings::default()
+            },
+            ..MigrationOptions::new(cluster_id)
+        }
+    }
+
+    fn giving_back(&self, store: &Arc<ZkStore>, handle: &MigrationHandle, turns: &Turns) -> GivingBack {
+        GivingBack {
+            log: Arc::clone(&self.log),
+            store: Arc::clone(store),
+            handle: handle.clone(),
+            turns: turns.clone(),
+            data_dir: self.data_dir.clone(),
+            connector: Arc::clone(&self.options.connector),
+            interceptor: self.options.interceptor.clone(),
+            over: watch::Sender::new(None),
+        }
+    }
+
+    /// Starts the tasks that follow the log: for its seal, and for the gate.
+    fn attend_log(&self, giving_back: &GivingBack, gate: &Gate) -> Result<Vec<Attended>, Failure> {
+        let (log, path) = (&self.log, &self.data_dir.path);
+        let GivingBack { over, turns, handle, .. } = giving_back;
+        let opens_again = HandedOver::read(path)?.is_some_and(|noted| noted.taken_back);
+        let sealed = follow_seal(Arc::clone(log), path.clone(), over.clone(), Arc::clone(&turns.closed), opens_again);
+        let mut attended = vec![log.attend("following the log's seal", sealed)];
+        if opens_again {
+            attended.push(log.attend("opening the log again", open_again(Arc::clone(log), path.clone())));
+        }
+        let (status, followed, gate) = (handle.watch(), Arc::<dyn QuorumLog>::clone(log), gate.clone());
+        // This ends with the migration or the log.
+        attended.push(log.attend("feeding the gate", async move {
+            let ended = gate.follow(status, followed).await;
+            tracing::debug!(%ended, "nothing feeds the gate any more");
+        }));
+        Ok(attended)
+    }
+
+    /// Starts the tasks that keep asking the brokers, if any are served.
+    fn attend_brokers(&self) -> impl Iterator<Item = Attended> {
+        let log = || Arc::<dyn QuorumLog>::clone(&self.log);
+        let observing = self.restarts.clone().map(|it| self.log.attend("observing the brokers", it.observe(log())));
+        let comparing = self.settings_check.clone().map(|it| self.log.attend("comparing settings", it.watch(log())));
+        observing.into_iter().chain(comparing)
+    }
+
+    /// Brokers and operators share one writer, so that a rollback keeps both from changing anything.
+    fn writer(&self, gate: &Gate, turns: &Turns, handle: &MigrationHandle) -> MetadataWriter {
+        let log = Arc::clone(&self.log);
+        let writer = MetadataWriter::new(Arc::<dyn QuorumLog>::clone(&log), gate.clone(), turns.clone());
+        writer.sharing_settings(handle.clone(), self.takes_over()).committing_watermarks(Arc::new(move |end| {
+            let log = Arc::clone(&log);
+            Box::pin(async move { log.commit_watermark(end).await })
+        }))
+    }
+
+    fn admin_settings(&self) -> AdminOptions {
+        let mut admin = self.options.serving.admin.clone();
+        admin.topics.controller = Some(self.data_dir.node_id);
+        admin.controllers = self.options.brokers.iter().flat_map(|it| it.advertised.keys().copied()).collect();
+        admin
+    }
+
+    /// Begins to answer brokers, and their clients.
+    async fn serve(
+        &self,
+        brokers: &ServeBrokers,
+        handle: &MigrationHandle,
+        writer: &MetadataWriter,
+        deliveries: Deliveries,
+    ) -> Result<(Serving, Attended), Failure> {
+        let (ordered, compared) = (Arc::clone(&self.log), Arc::clone(&self.log));
+        let options = ServeOptions {
+            node_id: self.data_dir.node_id,
+            cluster_id: self.data_dir.cluster_id.clone(),
+            advertised: brokers.advertised.clone(),
+            migration_enable: enabled(&self.options.settings),
+            broker_session: self.options.serving.broker_session,
+            admin: self.admin_settings(),
+            network: brokers.channel.network(),
+            security: brokers.security.clone(),
+            limits: self.options.serving.limits,
+            among_brokers: brokers.among_brokers.clone(),
+            deliveries,
+            left_out: Arc::new(move || {
+                Standing::of(&*ordered).map(|it| it.left_alone(&ordered.image())).unwrap_or_default()
+            }),
+            uncompared: Arc::new(move || Standing::uncompared_brokers(&*compared).into_iter().map(NodeId).collect()),
+        };
+        let log = Arc::<dyn QuorumLog>::clone(&self.log);
+        let serving = Serving::start(log, handle.clone(), writer.clone(), &brokers.listen, options).await;
+        let (serving, following) = serving.map_err(|error| {
+            let key = match &error.in_place_of {
+                None => format!("{} and {}", keys::LISTENERS, keys::VOTERS),
+                Some(name) => keys::relay(name),
+            };
+            let step = match error.reason.kind() {
+                std::io::ErrorKind::AddrInUse => format!("free that address, or choose another one in {key}"),
+                _ => format!("choose an address of this machine in {key}"),
+            };
+            Failure::failed("can't listen for brokers").because(&error).next(step)
+        })?;
+        Ok((serving, self.log.attend("following the brokers", following)))
+    }
+}

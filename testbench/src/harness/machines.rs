@@ -1,0 +1,262 @@
+//! The machines of `zk2kraft.toml`, all on this one. Its `[commands]` ask the harness to start and stop the servers, so that none outlives
+//! the scenario: each creates a file in a folder, and ends when that is deleted.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use controller::failure::Failure;
+use metadata_core::shell_command;
+use tokio::time::{Instant, sleep};
+
+use super::cluster::Cluster;
+use super::operator::{CommandOutput, Operator, RunningCommand};
+use super::run::Run;
+use crate::interop::ZkModeCluster;
+use crate::interop::lab::{failed, port};
+use crate::kafka::{Kafka, KafkaServer, Program, Properties, Release, ServerSpec};
+use crate::own::RUN_MAX;
+
+/// The controllers' machines.
+pub(crate) const HOSTS: [&str; 3] = ["127.0.0.2", "127.0.0.3", "127.0.0.4"];
+
+const COMMANDS: [&str; 6] = [
+    "stop_broker",
+    "start_broker",
+    "start_old_broker",
+    "start_controller",
+    "stop_controller",
+    "start_kafka_controller",
+];
+
+const POLL: Duration = Duration::from_millis(20);
+
+/// Brokers that commands stop and start. The index of each is its id.
+pub(crate) trait Brokers {
+    fn is_started(&self, id: usize) -> bool;
+    async fn stop(&mut self, id: usize) -> Result<(), Failure>;
+    fn launch(&mut self, id: usize, kafka: &Kafka, file: &Path) -> Result<(), Failure>;
+}
+
+impl Brokers for Cluster<'_> {
+    fn is_started(&self, id: usize) -> bool {
+        self.brokers[id].is_started()
+    }
+
+    async fn stop(&mut self, id: usize) -> Result<(), Failure> {
+        self.brokers[id].stop().await
+    }
+
+    fn launch(&mut self, id: usize, kafka: &Kafka, file: &Path) -> Result<(), Failure> {
+        self.brokers[id].launch_release(kafka, Some(file.to_owned()))
+    }
+}
+
+impl Brokers for ZkModeCluster {
+    fn is_started(&self, id: usize) -> bool {
+        self.brokers[id].pid().is_some()
+    }
+
+    async fn stop(&mut self, id: usize) -> Result<(), Failure> {
+        self.brokers[id].stop().await.map_err(failed("a broker does not stop"))
+    }
+
+    fn launch(&mut self, id: usize, kafka: &Kafka, file: &Path) -> Result<(), Failure> {
+        let spec = ServerSpec { kafka: kafka.clone(), file: Some(file.to_owned()), ..self.brokers[id].spec().clone() };
+        self.brokers[id] = KafkaServer::launch(spec).map_err(failed("a broker does not start"))?;
+        Ok(())
+    }
+}
+
+/// The servers that commands have started, beside the cluster's brokers.
+pub(crate) struct Machines<'a> {
+    run: &'a Run,
+    /// Types the verbs in the folder of `zk2kraft.toml`.
+    pub(crate) operator: Operator<'a>,
+    /// Whether each verb and what it prints are shown as it runs.
+    pub(crate) is_shown: bool,
+    kafka: Kafka,
+    ours: BTreeMap<usize, RunningCommand<'a>>,
+    kafkas: BTreeMap<usize, KafkaServer>,
+    /// How often each broker was started.
+    pub(crate) broker_starts: BTreeMap<usize, usize>,
+}
+
+impl<'a> Machines<'a> {
+    /// Makes a folder like that of Kafka's archive, because Maven has its jars but not its scripts.
+    pub(crate) async fn new(run: &'a Run) -> Result<Self, Failure> {
+        let kafka = run.lab.kafka(Release::V4).await?;
+        let machines = Self {
+            run,
+            operator: Operator::with_migration_file(run),
+            is_shown: false,
+            kafka,
+            ours: BTreeMap::new(),
+            kafkas: BTreeMap::new(),
+            broker_starts: BTreeMap::new(),
+        };
+        let release = machines.release();
+        let unwritten = || Failure::unwritten(&release);
+        fs::create_dir_all(release.join("bin")).and(fs::create_dir_all(machines.requests())).map_err(unwritten())?;
+        symlink(machines.kafka.folder().join("lib"), release.join("libs")).map_err(unwritten())?;
+        for (name, program) in
+            [("server-start", Program::Server), ("storage", Program::Storage), ("features", Program::Features)]
+        {
+            let arguments = machines.kafka.arguments(program, &[]).map_err(Failure::failed)?;
+            let arguments: String = arguments.iter().map(|it| shell_command!(" {}", it).to_string()).collect();
+            let script = release.join(format!("bin/kafka-{name}.sh"));
+            fs::write(&script, format!("#!/bin/sh\nexec java{arguments} \"$@\"\n")).map_err(unwritten())?;
+            fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).map_err(unwritten())?;
+        }
+        Ok(machines)
+    }
+
+    /// Runs `init` for brokers with files like this one, which is broker 0's. Then moves the controllers' files and ports to where a test
+    /// may have them.
+    pub(crate) async fn init(&mut self, brokers: &mut impl Brokers, file: &Path) -> Result<(), Failure> {
+        let [release, file] = [&self.release(), file].map(|it| it.display().to_string());
+        let named = ["init", "--broker", "127.0.0.1", "--controllers", &HOSTS.join(","), "--kafka", &release];
+        self.require(brokers, &[&named[..], &["--reach", "env HOST={host}", "--broker-config", &file]].concat())
+            .await?;
+        self.edit_file("first_port = 19090", &format!("first_port = {}", port()?))?;
+        for (usual, name) in [
+            ("/etc/kafka-controller", "etc"),
+            ("/var/lib/kafka-controller", "data"),
+            ("/usr/local/libexec/zk2kraft", "program"),
+        ] {
+            self.edit_file(usual, &self.run.folder.join(name).display().to_string())?;
+        }
+        self.edit_file("user = \"kafka\"", &format!("user = \"{}\"", self.run.shell("id -un")?.trim()))?;
+        self.edit_file("broker-0.properties", "broker-{id}.properties")?;
+        self.edit_file("\n[settings]", &format!("\n{}[settings]", self.commands())).map(drop)
+    }
+
+    /// Replaces a text in `zk2kraft.toml`, and returns what the file had before.
+    pub(crate) fn edit_file(&self, old: &str, new: &str) -> Result<String, Failure> {
+        let path = self.run.folder.join("zk2kraft.toml");
+        let text = fs::read_to_string(&path).map_err(Failure::unwritten(&path))?;
+        fs::write(&path, text.replace(old, new)).map_err(Failure::unwritten(&path)).map(|()| text)
+    }
+
+    fn release(&self) -> PathBuf {
+        self.run.folder.join("kafka-4")
+    }
+
+    fn requests(&self) -> PathBuf {
+        self.run.folder.join("requests")
+    }
+
+    /// The table for `zk2kraft.toml`.
+    fn commands(&self) -> String {
+        let line = |name| {
+            let file = format!("{}/{name}.{{id}}", self.requests().display());
+            format!(
+                "{name} = \"echo {{config}} > {file}.new && mv {file}.new {file} && while [ -e {file} ]; do sleep 0.05; done\"\n"
+            )
+        };
+        format!("[commands]\n{}", COMMANDS.map(line).concat())
+    }
+
+    /// Whether any of our controllers runs.
+    pub(crate) fn has_our_controller(&mut self) -> bool {
+        self.ours.values_mut().any(|it| !it.has_ended())
+    }
+
+    /// The commands that wait: the name, the server's id, and the file of each.
+    fn waiting(&self) -> Vec<(String, usize, PathBuf)> {
+        let parse = |entry: fs::DirEntry| {
+            let name = entry.file_name().into_string().ok()?;
+            let (command, id) = name.split_once('.')?;
+            Some((command.to_owned(), id.parse().ok()?, entry.path()))
+        };
+        fs::read_dir(self.requests()).into_iter().flatten().flatten().filter_map(parse).collect()
+    }
+
+    async fn obey(
+        &mut self,
+        cluster: &mut impl Brokers,
+        command: &str,
+        id: usize,
+        config: &Path,
+    ) -> Result<(), Failure> {
+        match command {
+            "stop_broker" if cluster.is_started(id) => cluster.stop(id).await?,
+            "start_broker" | "start_old_broker" if !cluster.is_started(id) => {
+                let release = if command == "start_broker" { Release::V4 } else { Release::V3_9 };
+                *self.broker_starts.entry(id).or_default() += 1;
+                cluster.launch(id, &self.run.lab.kafka(release).await?, config)?;
+            }
+            "start_controller" if self.ours.get_mut(&id).is_none_or(RunningCommand::has_ended) => {
+                self.ours.insert(id, self.operator.spawn(&["controller", &config.display().to_string()])?);
+            }
+            "stop_controller" => drop(self.ours.remove(&id)),
+            "start_kafka_controller" if !self.kafkas.contains_key(&id) => {
+                let spec =
+                    ServerSpec::new(&self.kafka, format!("controller-{id}"), &self.run.folder, Properties::new());
+                let server = KafkaServer::launch(ServerSpec { file: Some(config.to_owned()), ..spec });
+                self.kafkas.insert(id, server.map_err(failed("Kafka's controller does not start"))?);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Runs a verb, and carries out its commands. It is killed as soon as it prints `fatal`, or runs the command of that name; then there is
+    /// no output.
+    pub(crate) async fn run_until(
+        &mut self,
+        cluster: &mut impl Brokers,
+        arguments: &[&str],
+        fatal: Option<&str>,
+    ) -> Result<Option<CommandOutput>, Failure> {
+        let (mut verb, deadline) = (self.operator.spawn(arguments)?, Instant::now() + RUN_MAX);
+        let (shell, is_shown) = (self.run.lab.shell(), self.is_shown);
+        let show = |verb: &mut RunningCommand<'_>| {
+            if is_shown {
+                verb.take_new_lines().iter().for_each(|line| shell.say(line));
+            }
+        };
+        if is_shown {
+            let words = arguments.iter().map(|it| if it.contains(' ') { format!(" '{it}'") } else { format!(" {it}") });
+            shell.say(format_args!("\n$ zk2kraft{}", words.collect::<String>()));
+        }
+        while !verb.has_ended() && Instant::now() < deadline {
+            show(&mut verb);
+            let waiting = self.waiting();
+            if fatal.is_some_and(|it| verb.has_printed(it) || waiting.iter().any(|(command, ..)| command == it)) {
+                return Ok(None);
+            }
+            for (command, id, file) in waiting {
+                let config = fs::read_to_string(&file).map_err(Failure::unwritten(&file))?;
+                self.obey(cluster, &command, id, Path::new(config.trim())).await?;
+                fs::remove_file(&file).map_err(Failure::unwritten(&file))?;
+            }
+            sleep(POLL).await;
+        }
+        show(&mut verb);
+        verb.finish().await.map(Some)
+    }
+
+    /// The same, to its end.
+    pub(crate) async fn run(
+        &mut self,
+        cluster: &mut impl Brokers,
+        arguments: &[&str],
+    ) -> Result<CommandOutput, Failure> {
+        self.run_until(cluster, arguments, None).await?.ok_or_else(|| Failure::failed("a verb was killed"))
+    }
+
+    /// The same, for a verb without whose success the scenario can't go on.
+    pub(crate) async fn require(
+        &mut self,
+        cluster: &mut impl Brokers,
+        arguments: &[&str],
+    ) -> Result<CommandOutput, Failure> {
+        match self.run(cluster, arguments).await? {
+            output if output.succeeded() => Ok(output),
+            output => Err(Failure::failed(format!("`zk2kraft {}` failed", arguments.join(" "))).why(output.text)),
+        }
+    }
+}

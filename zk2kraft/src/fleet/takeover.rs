@@ -1,0 +1,63 @@
+//! Asks for a takeover, whichever controller leads by its end.
+
+use std::time::Duration;
+
+use controller::control::Request;
+use controller::failure::{Exit, Failure};
+use controller::{GoReport, HealthReport};
+use tokio::time::{Instant, sleep};
+
+use super::{ControllersArgs, Place};
+
+/// How long an election may take.
+const ELECTED_WITHIN: Duration = Duration::from_secs(30);
+
+impl ControllersArgs {
+    /// Sends [`Request::Go`] or [`Request::CheckGo`].
+    ///
+    /// # Errors
+    /// No controller leads, or the leader's own failure.
+    pub(crate) async fn go(&self, request: &Request) -> Result<GoReport, Failure> {
+        let mut leader = match self.leader().await {
+            // An election may be under way.
+            Err(none) if none.exit() == Exit::Blocked => next_leader(self, None).await.ok_or(none)?,
+            leader => leader?,
+        };
+        loop {
+            let answer = leader.ask::<GoReport>(request).await;
+            // The next leader continues by itself, and has the result. A refusal is a result, too.
+            let unanswered = matches!(&answer, Err(failure) if failure.exit() != Exit::Blocked);
+            let next = if unanswered { next_leader(self, Some(&leader)).await } else { None };
+            match (answer, next) {
+                (Err(_), Some(next)) => leader = next,
+                (answer, _) => return answer,
+            }
+        }
+    }
+}
+
+/// What an operator should know before a takeover, a line for each.
+pub(crate) fn describe_warnings(report: &GoReport) -> impl Iterator<Item = String> {
+    let left_out = report
+        .left_out
+        .iter()
+        .map(|id| format!("broker {id} is left out: it is not known whether it works with the new controllers"));
+    let listeners = report.without_controller.iter().map(|listener| {
+        format!("clients at {listener} won't be able to create or delete topics until a broker runs in KRaft mode: see zk2kraft.relay.* in docs/cli/controller.md")
+    });
+    report.out_of_step.iter().cloned().chain(left_out).chain(listeners).map(|why| format!("WARNING: {why}"))
+}
+
+/// The leader, if one other than `before` is elected in time.
+async fn next_leader(controllers: &ControllersArgs, before: Option<&Place>) -> Option<Place> {
+    let deadline = Instant::now() + ELECTED_WITHIN;
+    while Instant::now() < deadline {
+        match controllers.leader().await {
+            Ok(leader) if Some(&leader) != before => return Some(leader),
+            // It is still the leader, and has already answered.
+            Ok(leader) if leader.ask::<HealthReport>(&Request::Health).await.is_ok() => return None,
+            _ => sleep(Duration::from_secs(1)).await,
+        }
+    }
+    None
+}

@@ -1,0 +1,508 @@
+//! A controller's machine.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
+use checks::{MachineFacts, MachineFault};
+use controller::control::{Request, failure_of_object};
+use controller::failure::Failure;
+use controller::hand_over::{HandedOver, KafkaRelease};
+use controller::{Seal, StatusReport};
+use kafka_config::Properties;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::id::NodeId;
+use metadata_core::shell_command;
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+use store_kraft::log::FoundQuorumState;
+
+use super::inspection::{add_report, ask_kafka, describe_failure, read_release, try_ports};
+use super::units::{controller_unit, kafka_service, kafka_unit};
+use crate::fleet::Place;
+use crate::machine::{Machine, Script, ScriptOutput, encode};
+use crate::restart::judge_storage_tool;
+use crate::setup::{FILE_NAME, MigrationFile, Placeholders, Port};
+
+const FUNCTIONS: &str = include_str!("controller.sh");
+const UNITS: &str = "/etc/systemd/system";
+
+fn checksum(bytes: &[u8]) -> String {
+    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// The file of the program that runs.
+pub(crate) struct OwnProgram {
+    path: PathBuf,
+    checksum: String,
+}
+
+impl OwnProgram {
+    /// # Errors
+    /// It can't be read.
+    pub(crate) fn read() -> Result<Self, Failure> {
+        let reading =
+            std::env::current_exe().and_then(|path| Ok(Self { checksum: checksum(&std::fs::read(&path)?), path }));
+        reading.map_err(|error| Failure::failed("this program's file can't be read").because(&error))
+    }
+}
+
+/// Whose log a data directory has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DataDirState {
+    /// None.
+    Absent,
+    /// That of our controller.
+    Ours,
+    /// That of a migration that was rolled back.
+    RolledBack,
+    /// Ours has left it, and Kafka's was not started yet.
+    HandedOver,
+    /// Kafka's was started on it, and has not known a leader since.
+    KafkaStarted,
+    /// Kafka's controllers have taken over.
+    Kafkas,
+}
+
+impl DataDirState {
+    fn of(output: &ScriptOutput) -> Self {
+        let json = |name| output.bytes(name).unwrap_or_default();
+        let has_led = || {
+            let (given, now) = (
+                serde_json::from_slice::<HandedOver>(json("hand-over")).ok()?,
+                FoundQuorumState::parse(&output.text("quorum-state")).ok()?,
+            );
+            Some(now.leader.is_some() && now.leader_epoch.0 > given.epoch)
+        };
+        match (output.has("raft"), output.has("raft-set-aside"), output.has("kafka-file")) {
+            _ if serde_json::from_slice::<Seal>(json("rollback")).is_ok_and(|seal| seal.is_done()) => Self::RolledBack,
+            (true, ..) => Self::Ours,
+            (false, true, false) => Self::HandedOver,
+            (false, true, true) if has_led() != Some(true) => Self::KafkaStarted,
+            (false, _, true) => Self::Kafkas,
+            (false, false, false) => Self::Absent,
+        }
+    }
+
+    /// Whether our controller has left it to Kafka's.
+    pub(crate) fn is_given(self) -> bool {
+        matches!(self, Self::HandedOver | Self::KafkaStarted | Self::Kafkas)
+    }
+}
+
+/// What a controller's machine shows.
+#[derive(Debug, Clone)]
+pub(crate) struct ControllerState {
+    pub(crate) data_dir: DataDirState,
+    pub(crate) has_program: bool,
+    /// Whether the files of our controller are still set aside in the data directory.
+    pub(crate) has_files_set_aside: bool,
+    /// Whether systemd has given up on our controller.
+    pub(crate) has_failed: bool,
+    /// The answer of our controller, if it runs.
+    pub(crate) status: Option<Box<StatusReport>>,
+}
+
+/// The machine of one controller in `zk2kraft.toml`.
+pub(crate) struct ControllerHost<'a> {
+    file: &'a MigrationFile,
+    pub(crate) id: NodeId,
+    machine: Machine,
+}
+
+impl<'a> ControllerHost<'a> {
+    /// # Errors
+    /// The name of a machine can't be used.
+    pub(crate) fn all(file: &'a MigrationFile) -> Result<Vec<Self>, Failure> {
+        file.controllers
+            .members()
+            .map(|(id, host)| Ok(Self { file, id, machine: Machine::new(&file.reach, host)? }))
+            .collect()
+    }
+
+    pub(crate) fn host(&self) -> &str {
+        &self.machine.host
+    }
+
+    fn uses_systemd(&self) -> bool {
+        self.file.commands.start_controller.is_none()
+    }
+
+    fn script(&self) -> Script {
+        let (Self { file, id, .. }, commands) = (self, &self.file.commands);
+        let (service, kafka_service) = (controller_unit(file, *id).0, kafka_service(*id));
+        let (own_file, kafka_file) = (file.controllers.own_file(*id), file.controllers.kafka_file(*id));
+        let command = |own: &Option<String>, config, usual: String| {
+            own.as_ref().map_or(usual, |it| Placeholders { file, id: *id, config }.insert(it))
+        };
+        let start = |service| format!("systemctl daemon-reload && systemctl enable --now {service}");
+        let stop = format!("[ ! -f {UNITS}/{service} ] || systemctl disable --now {service}");
+        Script::new(FUNCTIONS)
+            .with("id", id.0)
+            .with("data", file.controllers.data_dir(*id))
+            .with("program", &file.controllers.program)
+            .with("user", &file.controllers.user)
+            .with("release", &file.brokers.release)
+            .with("kafka_file", &kafka_file)
+            .with("start", command(&commands.start_controller, &own_file, start(&service)))
+            .with("stop", command(&commands.stop_controller, &own_file, stop))
+            .with("start_kafka", command(&commands.start_kafka_controller, &kafka_file, start(&kafka_service)))
+            .with("service", if self.uses_systemd() { service.as_str() } else { "" })
+    }
+
+    async fn call(&self, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        self.machine.run(&self.script().then(command)).await
+    }
+
+    /// # Errors
+    /// The machine can't be reached, or its data directory belongs to another cluster or controller.
+    pub(crate) async fn read_state(&self) -> Result<ControllerState, Failure> {
+        let place = Place::of_member(self.file, self.id, self.host());
+        let (output, status) = tokio::join!(self.call(shell_command!("read_state")), place.ask(&Request::Status));
+        let (output, data_dir) = (output?, format!("{}:{}", self.host(), self.file.controllers.data_dir(self.id)));
+        if let Some(meta) = output.bytes("meta").map(Properties::from_latin1).transpose()? {
+            let cluster = meta.get("cluster.id").unwrap_or_default();
+            if cluster != self.file.cluster {
+                return Err(self.file.refuse_cluster(cluster, &data_dir));
+            }
+            if meta.get("node.id") != Some(self.id.to_string().as_str()) {
+                return Err(Failure::failed(format!(
+                    "{data_dir} belongs to another server than controller {}",
+                    self.id
+                ))
+                .next(format!("choose another controllers.data_directory in {FILE_NAME}")));
+            }
+        }
+        let data_dir = DataDirState::of(&output);
+        Ok(ControllerState {
+            data_dir,
+            has_program: output.has("program"),
+            has_files_set_aside: output.has("raft-set-aside"),
+            has_failed: output.has("failed"),
+            // A controller still answers for a moment after its work has ended.
+            status: status.ok().filter(|_| data_dir == DataDirState::Ours),
+        })
+    }
+
+    /// Adds the service to the files that the controller needs, each by its path there.
+    fn with_unit(&self, mut files: BTreeMap<String, Vec<u8>>) -> BTreeMap<String, Vec<u8>> {
+        let (name, text) = controller_unit(self.file, self.id);
+        files.extend(self.uses_systemd().then(|| (format!("{UNITS}/{name}"), text.into_bytes())));
+        files
+    }
+
+    /// The paths of those of these files, of the service and of the program that are missing there, or differ.
+    ///
+    /// # Errors
+    /// The machine can't be reached.
+    pub(crate) async fn find_outdated(
+        &self,
+        files: BTreeMap<String, Vec<u8>>,
+        program: &OwnProgram,
+    ) -> Result<Vec<String>, Failure> {
+        let mut wanted: BTreeMap<_, _> =
+            self.with_unit(files).into_iter().map(|(path, bytes)| (path, checksum(&bytes))).collect();
+        wanted.insert(self.file.controllers.program.clone(), program.checksum.clone());
+        let found = self.call(shell_command!("read_checksums{}", as_arguments(wanted.keys()))).await?.text("checksums");
+        Ok(wanted
+            .into_iter()
+            .filter(|(path, sum)| !found.lines().any(|it| it == format!("{sum}  {path}")))
+            .map(|(path, _)| path)
+            .collect())
+    }
+
+    /// Copies the program beside its place, and returns that path. It is checked by the command that is returned too.
+    async fn bring_program(&self, program: &OwnProgram) -> Result<(String, ShellCommand), Failure> {
+        let copy = format!("{}.{}.part", self.file.controllers.program, self.id);
+        self.call(shell_command!("make_folder \"$(dirname \"$program\")\"")).await?;
+        self.machine.upload(&program.path, &copy).await?;
+        let check = shell_command!("check_program {} {}", copy, program.checksum);
+        Ok((copy, check))
+    }
+
+    /// Writes what is `outdated`, and creates the user and the data directory. The controller must not run.
+    ///
+    /// # Errors
+    /// The machine can't be reached, something can't be written, or the program does not run there.
+    pub(crate) async fn install(
+        &self,
+        files: BTreeMap<String, Vec<u8>>,
+        program: &OwnProgram,
+        outdated: &[String],
+    ) -> Result<(), Failure> {
+        let mut script = self.script().then(shell_command!("prepare_machine"));
+        if outdated.contains(&self.file.controllers.program) {
+            let (copy, check) = self.bring_program(program).await?;
+            script = script.then(check).then(shell_command!("sync {0} && mv {0} \"$program\"", copy));
+        }
+        for (path, bytes) in self.with_unit(files).into_iter().filter(|(path, _)| outdated.contains(path)) {
+            let (owner, mode) =
+                if path.starts_with(UNITS) { ("root", "644") } else { (self.file.controllers.user.as_str(), "600") };
+            script = script.then(shell_command!("put {} {} {} {}", path, owner, mode, encode(bytes)));
+        }
+        self.machine.run(&script).await.map(drop)
+    }
+
+    /// Starts our controller, unless it runs.
+    pub(crate) async fn start(&self) -> Result<(), Failure> {
+        self.call(shell_command!("run_command \"$start\"")).await.map(drop)
+    }
+
+    /// Stops our controller, if it runs.
+    pub(crate) async fn stop(&self) -> Result<(), Failure> {
+        self.call(shell_command!("run_command \"$stop\"")).await.map(drop)
+    }
+
+    /// The end of our controller's log, as far as systemd has it.
+    pub(crate) async fn read_journal(&self) -> String {
+        self.call(shell_command!("read_journal \"$service\"")).await.map(|it| it.text("journal")).unwrap_or_default()
+    }
+
+    /// Where its controller listens at this port.
+    pub(crate) fn address(&self, port: Port) -> String {
+        format!("{}:{}", self.host(), self.file.controllers.port(port))
+    }
+
+    /// Has a copy of the program listen at the controller's ports.
+    ///
+    /// # Errors
+    /// The program does not run there, or can't have a port.
+    pub(crate) async fn listen(&self, program: &OwnProgram) -> Result<(), Failure> {
+        let ports = [Port::Peers, Port::Metrics, Port::Own].map(|port| self.file.controllers.port(port));
+        let addresses = ports
+            .into_iter()
+            .chain(self.file.relays().map(|(_, port)| port))
+            .map(|port| format!("{}:{port}", self.host()));
+        let (copy, check) = self.bring_program(program).await?;
+        let script = self.script().then(check).then(shell_command!("listen {}{}", copy, as_arguments(addresses)));
+        let output = self.machine.run(&script).await?;
+        match output.has("listening") {
+            false => Err(Failure::failed("a controller could not listen there")
+                .why(output.text("not-listening").split_whitespace().collect::<Vec<_>>().join(" "))
+                .next(format!("in {FILE_NAME}, choose another controllers.first_port, or name the machine by one of its own addresses"))),
+            true => Ok(()),
+        }
+    }
+
+    pub(crate) async fn stop_listening(&self) -> Result<(), Failure> {
+        self.call(shell_command!("stop_all_listeners")).await.map(drop)
+    }
+
+    /// Looks for whatever would keep the two controllers from running, or from reaching these addresses. `kafkas` is the file of Kafka's.
+    pub(crate) async fn inspect(&self, kafkas: Option<&Properties>, addresses: &[String]) -> MachineFacts {
+        let mut facts = MachineFacts::new(self.host(), None);
+        let script = self
+            .script()
+            .then(shell_command!("inspect_services; inspect_machine \"$data\""))
+            .then(try_ports(addresses));
+        let script = kafkas.iter().fold(script, |script, it| script.then(ask_kafka(&shell_command!("\"$user\""), it)));
+        let began = SystemTime::now();
+        match self.machine.run(&script).await {
+            Ok(output) => {
+                add_report(&mut facts, &output, began);
+                facts.faults.extend(output.has("no-systemd").then_some(MachineFault::NoSystemd));
+                facts
+            }
+            Err(failure) => facts.with(describe_failure(&failure)),
+        }
+    }
+
+    /// The release that will take over there.
+    ///
+    /// # Errors
+    /// The machine can't be reached, or has no such release.
+    pub(crate) async fn read_release(&self) -> Result<KafkaRelease, Failure> {
+        let missing = |why| {
+            Failure::blocked(format!("{}:{} has no release that can take over", self.host(), self.file.brokers.release))
+                .why(why)
+                .next("unpack it there")
+        };
+        let version = read_release(&self.call(shell_command!("inspect_machine \"$data\"")).await?);
+        version.ok_or_else(|| "there is no Kafka".to_owned()).and_then(|it| it.parse()).map_err(missing)
+    }
+
+    /// Checks that Kafka accepts the file that our controller has written for it.
+    ///
+    /// # Errors
+    /// The machine can't be reached, or Kafka would not start.
+    pub(crate) async fn check_kafka(&self) -> Result<(), Failure> {
+        let ask = shell_command!(
+            "run_kafka_tool \"$user\" kafka-storage.sh \"$(base64 <\"$data/kafka.properties\")\" 'info --config'"
+        );
+        match judge_storage_tool(&self.call(ask).await?.text("kafka")) {
+            Ok(None) => Ok(()),
+            Ok(Some(why)) | Err(why) => {
+                Err(Failure::blocked(format!("Kafka's controller would not start on {}", self.host()))
+                    .why(why)
+                    .next(format!("fix that there, or in {FILE_NAME}, then run the same command again")))
+            }
+        }
+    }
+
+    /// Writes the service of Kafka's controller, unless the operator has one, and removes the file of a hand-over that was undone.
+    pub(crate) async fn prepare_kafka(&self, partitions: u64) -> Result<(), Failure> {
+        let mut script = self.script().then(shell_command!("[ ! -d \"$data/raft\" ] || rm -f \"$kafka_file\""));
+        if self.uses_systemd() {
+            let (path, text) =
+                (format!("{UNITS}/{}", kafka_service(self.id)), kafka_unit(self.file, self.id, partitions));
+            script = script.then(shell_command!("install -d -o \"$user\" /var/log/kafka-controller-{}", self.id.0));
+            script = script.then(shell_command!("[ -f {0} ] || put {0} root 644 {1}", path, encode(text)));
+        }
+        self.machine.run(&script).await.map(drop)
+    }
+
+    /// Starts Kafka's controller as soon as ours has left the directory, even if this process has ended by then. Returns whether that
+    /// happened in time.
+    pub(crate) async fn start_kafka(&self, within: Duration) -> Result<bool, Failure> {
+        let script = self.script().then(shell_command!("start_kafka {}", (within.as_millis() / 100).to_string()));
+        Ok(self.machine.run_to_end(&script).await?.has("started"))
+    }
+
+    /// Runs a verb there, on the controller's directory, and returns its object. `flags` may name `"$data"` and `"$kafka_file"`.
+    ///
+    /// # Errors
+    /// The verb's own, or the machine can't be reached.
+    pub(crate) async fn run_verb(&self, flags: ShellCommand) -> Result<Value, Failure> {
+        let output = self
+            .machine
+            .run_to_end(&self.script().then(shell_command!("run_verb {} --data-dir \"$data\"", flags)))
+            .await?;
+        match serde_json::from_str::<Value>(&output.text("object")) {
+            Ok(Value::Object(fields)) if fields.get("ok") != Some(&Value::Bool(true)) => {
+                Err(failure_of_object(fields).while_doing(format!("on {}", self.host())))
+            }
+            Ok(object) => Ok(object),
+            Err(_) => {
+                Err(Failure::failed(format!("{} did not answer on {}", self.file.controllers.program, self.host())))
+            }
+        }
+    }
+
+    /// The file from which our controller is started.
+    pub(crate) fn own_file(&self) -> String {
+        self.file.controllers.own_file(self.id)
+    }
+
+    /// Who has asked this controller for what, as lines of JSON.
+    pub(crate) async fn read_audit_log(&self) -> Result<Vec<u8>, Failure> {
+        let output = self
+            .call(shell_command!("find \"$data\" -name audit.jsonl -exec cat {{}} + 2>/dev/null | emit audit"))
+            .await?;
+        Ok(output.bytes("audit").unwrap_or_default().to_vec())
+    }
+
+    /// The page of `report` for this directory, with this audit log.
+    pub(crate) async fn make_report(&self, audit_log: &[u8], name: &str) -> Result<String, Failure> {
+        let report = shell_command!(
+            "page=$(decode {} | \"$program\" report --name {} --data-dir \"$data\" --audit-log /dev/stdin --to -); printf %s \"$page\" | emit page",
+            encode(audit_log),
+            name
+        );
+        Ok(self.machine.run_to_end(&self.script().then(report)).await?.text("page"))
+    }
+
+    pub(crate) async fn read_kafka_file(&self) -> Result<Properties, Failure> {
+        let output = self.call(shell_command!("emit file <\"$kafka_file\"")).await?;
+        Ok(Properties::from_latin1(output.bytes("file").unwrap_or_default())?)
+    }
+
+    /// Runs `kafka-features.sh` against this machine's controller, and returns whether it has succeeded, and what it has printed.
+    pub(crate) async fn run_features_tool(
+        &self,
+        client: &Properties,
+        arguments: ShellCommand,
+    ) -> Result<(bool, String), Failure> {
+        let call = shell_command!(
+            "run_kafka_tool \"$user\" kafka-features.sh {} --command-config --bootstrap-controller {} {}",
+            encode(client.text()),
+            self.address(Port::Own),
+            arguments
+        );
+        let output = self.call(call).await?;
+        Ok((output.text("kafka-status") == "0", output.text("kafka")))
+    }
+
+    /// Removes our service, the program, and those of these files that Kafka's controller does not read.
+    pub(crate) async fn remove_ours_beside_kafka(&self, paths: &[String]) -> Result<(), Failure> {
+        self.call(shell_command!("remove_ours_beside_kafka{}", as_arguments(paths))).await.map(drop)
+    }
+
+    /// Removes our service, the program, these files and the data directory.
+    pub(crate) async fn remove_everything(&self, paths: &[String]) -> Result<(), Failure> {
+        self.call(shell_command!("remove_everything{}", as_arguments(paths))).await.map(drop)
+    }
+}
+
+/// Each word with a space before it.
+fn as_arguments(words: impl IntoIterator<Item = impl AsRef<str>>) -> ShellCommand {
+    words.into_iter().map(|word| shell_command!(" {}", word.as_ref())).collect()
+}
+
+#[cfg(test)]
+mod on_files {
+    use std::fs;
+
+    use super::*;
+    use crate::setup::example_file;
+
+    const LED: &str = r#"{"clusterId":"","leaderId":3000,"leaderEpoch":5,"votedId":-1,"appliedOffset":0,"currentVoters":[],"data_version":0}"#;
+
+    /// A directory with these files, and a file that has its controller run nowhere.
+    fn plant(root: &std::path::Path, files: &[(&str, &str)]) -> MigrationFile {
+        let mut file = example_file();
+        let at = |name: &str| root.join(name).display().to_string();
+        (file.reach, file.commands.start_controller, file.commands.stop_controller) =
+            ("env".into(), Some("true".into()), Some("true".into()));
+        (file.controllers.directory, file.controllers.data_directory, file.controllers.program) =
+            (at("etc"), at(""), at("program"));
+        for (name, text) in files {
+            fs::create_dir_all(root.join(name).parent().unwrap()).unwrap();
+            fs::write(root.join(name), text).unwrap();
+        }
+        file
+    }
+
+    #[tokio::test]
+    async fn a_directory_is_kafkas_only_on_evidence_and_is_then_never_removed() {
+        use DataDirState::{Absent, HandedOver, KafkaStarted, Kafkas, Ours, RolledBack};
+        let (raft, aside, kafkas) =
+            (("3000/raft/x", ""), ("3000/before-hand-over/raft/x", ""), ("etc/controller-3000.properties", ""));
+        let led = ("3000/__cluster_metadata-0/quorum-state", LED);
+        let given_in = |text| ("3000/before-hand-over/hand-over.json", text);
+        let (before, since) =
+            (r#"{"end_offset":1,"epoch":4,"taken_back":false}"#, r#"{"end_offset":1,"epoch":5,"taken_back":false}"#);
+        let seal =
+            r#"{"version":1,"begun_ms":1,"done_ms":2,"stage":"MIGRATING","raised_to":8,"voters":[3000],"kept":[]}"#;
+        for (files, expected) in [
+            (&[][..], Absent),
+            (&[("3000/kafka.properties", ""), led], Absent),
+            (&[raft], Ours),
+            (&[raft, ("3000/rollback.json", &seal.replace("\"done_ms\":2", "\"done_ms\":null"))], Ours),
+            (&[raft, ("3000/rollback.json", seal)], RolledBack),
+            (&[aside, led], HandedOver),
+            (&[aside, kafkas, led, given_in(since)], KafkaStarted),
+            (&[aside, kafkas, led, given_in(before)], Kafkas),
+            (&[kafkas, led], Kafkas),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            let file = plant(root.path(), files);
+            let host = ControllerHost::all(&file).unwrap().remove(0);
+            assert_eq!(host.read_state().await.unwrap().data_dir, expected, "{files:?}");
+            assert_eq!(host.remove_everything(&[]).await.is_err(), expected.is_given(), "{files:?}");
+            assert_eq!(root.path().join("3000").exists(), expected.is_given(), "{files:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_directory_of_another_cluster_or_server_is_refused() {
+        for (meta, is_refused) in [
+            ("cluster.id=id\nnode.id=3000", false),
+            ("cluster.id=x\nnode.id=3000", true),
+            ("cluster.id=id\nbroker.id=1", true),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            let file = plant(root.path(), &[("3000/meta.properties", meta)]);
+            assert_eq!(ControllerHost::all(&file).unwrap()[0].read_state().await.is_err(), is_refused, "{meta}");
+        }
+    }
+}

@@ -1,0 +1,113 @@
+# For a controller's machine. $id is its id, $data its data directory, $program the path of zk2kraft, and $user the one as which both controllers run.
+# $kafka_file is the file of Kafka's controller, and only exists once the directory is Kafka's. $start, $stop and $start_kafka are
+# commands. With systemd $service is the name of our controller's service.
+
+units=/etc/systemd/system
+
+read_state() {
+    emit_file meta "$data/meta.properties"
+    emit_file rollback "$data/rollback.json"
+    emit_file hand-over "$data/before-hand-over/hand-over.json"
+    emit_file quorum-state "$data/__cluster_metadata-0/quorum-state"
+    emit_presence raft "$data/raft"
+    emit_presence raft-set-aside "$data/before-hand-over/raft"
+    emit_presence kafka-file "$kafka_file"
+    emit_presence program "$program"
+    if [ -n "$service" ] && systemctl is-failed --quiet "$service" 2>/dev/null; then emit failed </dev/null; fi
+}
+
+read_journal() { if [ -n "$service" ]; then journalctl --unit "$1" --lines 12 --output cat --no-pager | emit journal; fi; }
+
+read_checksums() { for path; do if [ -f "$path" ]; then sha256sum "$path"; fi; done | emit checksums; }
+
+# $1 is the copy that has just arrived, and $2 its checksum.
+check_program() {
+    [ "$(sha256sum <"$1" | cut -c 1-64)" = "$2" ] || { rm -f "$1"; fail "zk2kraft did not arrive completely"; }
+    chmod 755 "$1"
+    "$1" --version >/dev/null || { rm -f "$1"; fail "zk2kraft does not run there: use the static program of docs/install.md"; }
+}
+
+# Has the copy $1 listen at the other arguments. The copy is deleted at once, and the process ends by itself.
+listen() {
+    copy=$1
+    shift
+    stop_all_listeners
+    said=$(mktemp)
+    "$copy" tool listen "$@" >"$said" 2>&1 &
+    while [ ! -s "$said" ] && kill -0 $! 2>/dev/null; do sleep 0.1; done
+    if grep -q '^listening' "$said"; then emit listening </dev/null; else wait $! || emit not-listening <"$said"; fi
+    rm -f "$copy" "$said"
+}
+
+is_listener() { tr '\0' ' ' <"/proc/$1/cmdline" 2>/dev/null | grep -q "^$program\.$id\.part tool listen "; }
+
+# An interrupted check may have left one, which would keep the ports from the next check and from the controller.
+stop_all_listeners() {
+    for file in $(grep -laF "$program.$id.part" /proc/[0-9]*/cmdline 2>/dev/null); do
+        file=${file#/proc/}
+        if is_listener "${file%/cmdline}"; then kill "${file%/cmdline}"; fi
+    done
+}
+
+inspect_services() {
+    if [ -n "$service" ] && [ ! -d /run/systemd/system ]; then emit no-systemd </dev/null; fi
+    # Until it is created, another user without rights stands for it.
+    id "$user" >/dev/null 2>&1 || user=nobody
+}
+
+prepare_machine() {
+    stop_all_listeners
+    id "$user" >/dev/null 2>&1 || useradd --system --no-create-home --shell /usr/sbin/nologin "$user"
+    make_folder "$(dirname "$data")"
+    [ -d "$data" ] || install -d -o "$user" -m 700 "$data"
+}
+
+# Waits $1 tenths of a second at most until our controller has left the directory, and then starts Kafka's on it.
+start_kafka() {
+    left=$1
+    while [ -d "$data/raft" ]; do
+        left=$((left - 1))
+        [ $left -gt 0 ] || return 0
+        sleep 0.1
+    done
+    run_command "$stop"
+    if [ ! -f "$kafka_file" ]; then
+        [ -d "$data/before-hand-over/raft" ] || fail "$data was not handed over"
+        chown -R "$user" "$data"
+        put "$kafka_file" "$user" 600 "$(base64 <"$data/kafka.properties")"
+    fi
+    run_command "$start_kafka"
+    emit started </dev/null
+}
+
+# Reports the object of a verb, whatever its exit code.
+run_verb() { "$program" "$@" --json 2>/dev/null | tail -n 1 | emit object; }
+
+remove_service() {
+    [ -n "$service" ] || return 0
+    systemctl reset-failed "$service" 2>/dev/null || true
+    rm -f "$units/$service"
+    systemctl daemon-reload
+}
+
+# The arguments are our files. Those stay that Kafka's controller reads. The program goes last, because it shows that something is left.
+remove_ours_beside_kafka() {
+    [ -f "$kafka_file" ] && [ ! -d "$data/raft" ] || fail "$data does not belong to Kafka's controller"
+    for path; do grep -qF "$path" "$kafka_file" || rm -f "$path"; done
+    rm -rf "$data/before-hand-over" "$data/rolled-back" "$data/kafka.properties"
+    remove_service
+    rm -f "$program"
+}
+
+remove_everything() {
+    [ ! -f "$kafka_file" ] && [ ! -d "$data/before-hand-over/raft" ] || fail "$data belongs to Kafka's controller"
+    run_command "$stop"
+    remove_service
+    # A directory that is half deleted must not look like a log.
+    rm -rf "$data.removed"
+    if [ -d "$data" ]; then mv "$data" "$data.removed"; fi
+    rm -rf "$data.removed"
+    rm -f "$@"
+    rmdir "$(dirname "$data")" "$(dirname "$kafka_file")" 2>/dev/null || true
+    rm -f "$program"
+}

@@ -1,0 +1,52 @@
+//! A broker's log directory, from what `list_log_directory` reports of it.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use kafka_config::Properties;
+use metadata_core::id::TopicId;
+use store_kraft::log::{BrokerDir, MetaProperties};
+
+use crate::machine::ScriptOutput;
+
+/// The directory that was listed under this number.
+///
+/// # Errors
+/// Why its `meta.properties` can't be used.
+pub(super) fn read_log_directory(output: &ScriptOutput, number: usize, path: &Path) -> Result<BrokerDir, String> {
+    let parse = |bytes| MetaProperties::of(&Properties::from_latin1(bytes).map_err(|error| error.to_string())?);
+    let properties = output.bytes(&format!("meta-{number}")).map(parse).transpose();
+    let properties = properties.map_err(|why| format!("{}/meta.properties can't be used: {why}", path.display()))?;
+    let (names, ids) = (output.text(&format!("directories-{number}")), output.text(&format!("topic-ids-{number}")));
+    let id_of = |line| {
+        let (name, id) = str::strip_prefix(line, "./")?.split_once("/partition.metadata:topic_id:")?;
+        Some((name, TopicId(id.trim().parse().ok()?)))
+    };
+    let ids: BTreeMap<_, _> = ids.lines().filter_map(id_of).collect();
+    let names = names.lines().filter_map(|line| line.strip_prefix("./"));
+    Ok(BrokerDir::of_listing(path, properties, names.map(|name| (name, ids.get(name).copied()))))
+}
+
+#[cfg(test)]
+mod on_files {
+    use std::fs;
+
+    use metadata_core::shell_command;
+
+    use super::*;
+    use crate::machine::{Machine, Script};
+
+    #[tokio::test]
+    async fn a_listing_shows_the_same_as_a_look_on_that_machine() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path();
+        for name in ["a-b-7", "a-b-8", "old-0.x-delete", "__cluster_metadata-0", "lost+found"] {
+            fs::create_dir(path.join(name)).unwrap();
+        }
+        fs::write(path.join("a-b-7/partition.metadata"), "version: 0\ntopic_id: px2T8tQaQtyku9b1moS7dQ").unwrap();
+        fs::write(path.join("meta.properties"), "version=0\nbroker.id=1\ncluster.id=c\n").unwrap();
+        let script = Script::new(super::super::broker::FUNCTIONS).then(shell_command!("list_log_directory 0 {}", path));
+        let output = Machine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        assert_eq!(read_log_directory(&output, 0, path), Ok(BrokerDir::look(path).unwrap()));
+    }
+}

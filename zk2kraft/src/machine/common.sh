@@ -1,0 +1,80 @@
+# The beginning of every script that zk2kraft runs on another machine.
+set -eu
+umask 077
+# A script goes on if its connection breaks.
+trap '' HUP PIPE
+PATH=$PATH:/usr/sbin:/sbin
+cd /
+
+fail() { echo "$*" >&2; exit 1; }
+
+# Reports its standard input under the name $1.
+emit() { printf '%s ' "$1"; base64 | tr -d '\n'; echo; }
+
+# Reports the file $2 under the name $1, if it exists.
+emit_file() { if [ -e "$2" ]; then emit "$1" <"$2"; fi; }
+
+# Reports the name $1 without a value, if the path $2 exists.
+emit_presence() { if [ -e "$2" ]; then emit "$1" </dev/null; fi; }
+
+# printf is a part of the shell, so its arguments are on no command line.
+decode() { printf %s "$1" | base64 -d; }
+
+make_folder() { (umask 022 && mkdir -p "$1"); }
+
+# Replaces the file $1 at once. $2 is its owner, $3 its mode, and $4 its encoded content.
+put() {
+    make_folder "$(dirname "$1")"
+    part=$(mktemp "$1.XXXXXX")
+    { decode "$4" >"$part" && chown "$2" "$part" && chmod "$3" "$part" && sync "$part" && mv "$part" "$1"; } ||
+        { rm -f "$part"; fail "$1 was not written"; }
+    sync "$(dirname "$1")"
+}
+
+# Runs a command that starts or stops a server. The server must keep neither our output nor our lock open.
+run_command() {
+    said=$(mktemp)
+    status=0
+    (umask 022 && exec sh -c "$1") >"$said" 2>&1 9>&- || status=$?
+    [ $status = 0 ] || tail -n 10 "$said" >&2
+    rm -f "$said"
+    [ $status = 0 ] || fail "this has ended with $status: $1"
+}
+
+# Reports the clock, the release in the folder $release, and the free space in the folder $1, or where it would be created.
+inspect_machine() {
+    date +%s | emit clock
+    if [ -x "$release/bin/kafka-server-start.sh" ]; then ls "$release/libs" | grep '^kafka-clients-' | emit clients-jar; fi
+    place=$1
+    while [ ! -d "$place" ]; do place=$(dirname "$place"); done
+    df -Pk "$place" | tail -n 1 | emit free-space
+}
+
+# Reports as `kafka` what a tool of the release prints, and its exit code. $1 is the user, $2 the tool, and $3 the encoded content of a
+# file whose path follows the argument $4. More arguments may follow.
+run_kafka_tool() {
+    folder=$(mktemp -d)
+    tool_user=$1 tool=$release/bin/$2 flag=$4
+    decode "$3" >"$folder/properties"
+    shift 4
+    chown -R "$tool_user" "$folder"
+    switch="runuser -u $tool_user --"
+    [ "$(id -u)" != "$(id -u "$tool_user")" ] || switch=
+    status=0
+    # $flag may be two words.
+    said=$($switch env LOG_DIR="$folder" ${java_home:+JAVA_HOME="$java_home"} "$tool" $flag "$folder/properties" "$@" 2>&1) || status=$?
+    rm -rf "$folder"
+    printf %s "$said" | emit kafka
+    echo $status | emit kafka-status
+}
+
+# Reports those of its arguments, each HOST:PORT, that can't be connected to.
+try_ports() {
+    command -v bash >/dev/null && command -v timeout >/dev/null || return 0
+    {
+        for address; do
+            timeout 5 bash -c ': <"/dev/tcp/$1/$2"' - "${address%:*}" "${address##*:}" 2>/dev/null || echo "$address" &
+        done
+        wait
+    } | emit closed-ports
+}

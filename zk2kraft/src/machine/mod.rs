@@ -1,0 +1,151 @@
+//! Runs scripts on another machine, with the operator's own command such as `ssh {host} sudo`.
+//!
+//! A script arrives as the standard input of `sh`. So nothing is quoted for a second shell, and no password is on a command line.
+
+mod script;
+
+use std::path::Path;
+use std::process::{Output, Stdio};
+use std::time::Duration;
+
+use controller::failure::Failure;
+use tokio::io::AsyncWriteExt as _;
+use tokio::process::Command;
+use tokio::time::timeout;
+
+pub(crate) use self::script::{Script, ScriptOutput, encode};
+
+/// A login with ssh can be slow, and so can the start of Java.
+const DONE_WITHIN: Duration = Duration::from_secs(120);
+
+/// How many machines are asked at the same time.
+pub(crate) const AT_ONCE: usize = 8;
+
+/// Whether a name arrives as it is behind `ssh`, which has a second shell split the command, and can't be taken for an option.
+pub(crate) fn is_plain(text: &str, allowed: &str) -> bool {
+    !text.is_empty()
+        && !text.starts_with('-')
+        && text.chars().all(|it| it.is_ascii_alphanumeric() || allowed.contains(it))
+}
+
+/// A shell in a session of its own. So Ctrl-C does not reach it, and what asks for a password fails, because it has no terminal, and does
+/// not wait for ever.
+pub(crate) fn detached_shell(command: &str) -> Command {
+    let mut shell = Command::new("setsid");
+    shell.args(["sh", "-c", command]);
+    shell
+}
+
+/// A machine on which we are root.
+#[derive(Debug, Clone)]
+pub(crate) struct Machine {
+    pub(crate) host: String,
+    /// What runs a command there.
+    reach: String,
+}
+
+impl Machine {
+    /// # Errors
+    /// A shell would not take `host` as one word.
+    pub(crate) fn new(reach: &str, host: &str) -> Result<Self, Failure> {
+        if !is_plain(host, "._-@:") {
+            return Err(Failure::usage(format!("{host:?} is not the name of a machine")).next("correct it"));
+        }
+        Ok(Self { host: host.to_owned(), reach: reach.replace("{host}", host) })
+    }
+
+    /// Runs a script that may be stopped at any point.
+    ///
+    /// # Errors
+    /// The machine can't be reached, or the script fails or takes longer than two minutes.
+    pub(crate) async fn run(&self, script: &Script) -> Result<ScriptOutput, Failure> {
+        let late = |_| self.unreachable(format!("it did not finish within {} s", DONE_WITHIN.as_secs()));
+        timeout(DONE_WITHIN, self.feed(script, true)).await.map_err(late)?
+    }
+
+    /// Runs a script that goes on even if this process ends, because half of it would leave a server down.
+    ///
+    /// # Errors
+    /// The machine can't be reached, or the script fails.
+    pub(crate) async fn run_to_end(&self, script: &Script) -> Result<ScriptOutput, Failure> {
+        self.feed(script, false).await
+    }
+
+    async fn feed(&self, script: &Script, may_be_stopped: bool) -> Result<ScriptOutput, Failure> {
+        let running = async {
+            let mut shell = detached_shell(&format!("{} sh", self.reach));
+            shell.kill_on_drop(may_be_stopped).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+            let mut child = shell.spawn()?;
+            if let Some(mut stdin) = child.stdin.take() {
+                // The command may have ended without reading it.
+                drop(stdin.write_all(script.text().as_bytes()).await);
+            }
+            child.wait_with_output().await
+        };
+        let output = running.await.map_err(|error| self.unreachable(error.to_string()))?;
+        match ScriptOutput::parse(&output.stdout) {
+            Some(parsed) if output.status.success() => Ok(parsed),
+            Some(_) => Err(Failure::failed(format!("a command on {} has failed", self.host)).whys(complaints(&output))),
+            None => Err(self.unreachable(complaints(&output).join(" "))),
+        }
+    }
+
+    /// Copies a file of this machine to the plain path `to`, whose folder must exist. The caller checks that all of it has arrived.
+    ///
+    /// # Errors
+    /// The machine can't be reached, or the file can't be read or written.
+    pub(crate) async fn upload(&self, from: &Path, to: &str) -> Result<(), Failure> {
+        let failed = || Failure::failed(format!("{} was not copied to {}:{to}", from.display(), self.host));
+        let file = std::fs::File::open(from).map_err(|error| failed().because(&error))?;
+        let mut shell = detached_shell(&format!("{} dd of={to} bs=1048576", self.reach));
+        let output = shell.stdin(file).kill_on_drop(true).output().await.map_err(|error| failed().because(&error))?;
+        if output.status.success() { Ok(()) } else { Err(failed().whys(complaints(&output))) }
+    }
+
+    fn unreachable(&self, why: String) -> Failure {
+        Failure::failed(format!("{} can't be reached", self.host))
+            .why(why)
+            .next(format!("make this work without a password, or change `reach`: {} id", self.reach))
+    }
+}
+
+/// What a command has written to stderr, or else how it has ended.
+fn complaints(output: &Output) -> Vec<String> {
+    let said = String::from_utf8_lossy(&output.stderr);
+    match said.trim() {
+        "" => vec![format!("it ended with {}", output.status)],
+        said => said.lines().map(str::to_owned).collect(),
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use metadata_core::shell_command;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_greeting_is_ignored_and_a_failed_script_is_told_apart_from_a_failed_login() {
+        let script = Script::new("").then(shell_command!("decode {} | emit name", encode(b"a'\n\xff")));
+        let run = async |reach, script: &Script| Machine::new(reach, "b1").unwrap().run(script).await;
+        let output = run("echo name Zm9yZ2Vk; env HOST={host}", &script).await.unwrap();
+        assert_eq!(output.bytes("name"), Some(&b"a'\n\xff"[..]));
+
+        let failed = run("env", &Script::new("").then(shell_command!("fail no space"))).await.unwrap_err();
+        assert_eq!(failed.to_string(), "a command on b1 has failed: no space");
+        let refused = run("echo denied >&2; false", &script).await.unwrap_err();
+        assert_eq!(refused.to_string(), "b1 can't be reached: denied");
+        assert!(Machine::new("ssh {host}", "-oProxyCommand=x").is_err() && Machine::new("ssh {host}", "a;b").is_err());
+    }
+
+    #[tokio::test]
+    async fn nothing_of_a_script_runs_unless_all_of_it_has_arrived() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("touched");
+        let script = Script::new("").then(shell_command!("touch {}", file)).then(shell_command!("true"));
+        for (missing, has_run) in [(13, false), (20, false), (0, true)] {
+            let machine = Machine::new(&format!("head -c {} |", script.text().len() - missing), "b1").unwrap();
+            assert_eq!((machine.run(&script).await.is_ok(), file.exists()), (has_run, has_run), "{missing}");
+        }
+    }
+}

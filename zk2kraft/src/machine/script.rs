@@ -1,0 +1,86 @@
+//! A script for a POSIX shell, and what it reports.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use metadata_core::foreign_text::{ShellArgument, ShellCommand};
+
+const COMMON: &str = include_str!("common.sh");
+
+/// The first line of a script's output. A login may print a greeting before it.
+const BEGIN: &str = "zk2kraft begins";
+
+/// Any bytes as one word, for the function `decode` in a script.
+pub(crate) fn encode(bytes: impl AsRef<[u8]>) -> String {
+    STANDARD.encode(bytes)
+}
+
+/// Calls of functions from `common.sh` and from one more file. It has no `Debug`, because it may contain passwords.
+#[derive(Clone)]
+pub(crate) struct Script {
+    functions: &'static str,
+    lines: Vec<String>,
+}
+
+impl Script {
+    pub(crate) fn new(functions: &'static str) -> Self {
+        Self { functions, lines: Vec::new() }
+    }
+
+    /// Sets a variable.
+    #[must_use]
+    pub(crate) fn with(mut self, name: &'static str, value: impl ShellArgument) -> Self {
+        self.lines.push(format!("{name}={}", value.quoted()));
+        self
+    }
+
+    /// Adds a command. The script ends at the first one that fails.
+    #[must_use]
+    pub(crate) fn then(mut self, command: ShellCommand) -> Self {
+        self.lines.push(command.to_string());
+        self
+    }
+
+    /// A shell reads the braces to their end before it runs anything in them, so a connection that breaks early changes nothing.
+    pub(super) fn text(&self) -> String {
+        format!("{COMMON}\n{}\n{{\necho; echo {BEGIN}\n{}\n}} </dev/null\n", self.functions, self.lines.join("\n"))
+    }
+}
+
+/// What a script has reported with `emit NAME`. It has no `Debug` of its values, because they may contain passwords.
+#[derive(Default)]
+pub(crate) struct ScriptOutput(BTreeMap<String, Vec<u8>>);
+
+impl std::fmt::Debug for ScriptOutput {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
+}
+
+impl ScriptOutput {
+    /// `None` if the script has not begun.
+    pub(super) fn parse(stdout: &[u8]) -> Option<Self> {
+        let text = String::from_utf8_lossy(stdout);
+        let mut lines = text.lines();
+        lines.find(|line| *line == BEGIN)?;
+        let value = |line: &str| {
+            let (name, value) = line.split_once(' ')?;
+            Some((name.to_owned(), STANDARD.decode(value).ok()?))
+        };
+        Some(Self(lines.filter_map(value).collect()))
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    pub(crate) fn bytes(&self, name: &str) -> Option<&[u8]> {
+        self.0.get(name).map(Vec::as_slice)
+    }
+
+    /// The value without white space around it; empty if there is none.
+    pub(crate) fn text(&self, name: &str) -> String {
+        String::from_utf8_lossy(self.bytes(name).unwrap_or_default()).trim().to_owned()
+    }
+}

@@ -1,0 +1,44 @@
+//! The stage `finalize`.
+
+use controller::control::Request;
+use controller::failure::Failure;
+use controller::{FinalizeChecks, FinalizeReport};
+use futures::future::try_join_all;
+
+use super::Migration;
+use crate::hosts::ControllerHost;
+
+/// What an operator should see before the point of no return.
+pub(crate) fn describe_finalization(checked: &FinalizeChecks) -> Vec<String> {
+    let FinalizeChecks { cluster_id, zookeeper, compared, modes, out_of_step } = checked;
+    let mut lines = vec![format!("The migration of cluster {cluster_id} can be finalized:")];
+    lines.extend(modes.line().map(|brokers| format!("  {brokers}")));
+    lines.push(format!("  {compared} znodes were compared with the log, and none differs"));
+    lines.extend(out_of_step.iter().map(|why| format!("  WARNING: {why}")));
+    lines.push(format!("Afterwards ZooKeeper at {zookeeper} is no longer written to, and you can't roll back."));
+    lines
+}
+
+impl Migration<'_> {
+    /// The way back must not be given up while the way forward is closed, so Kafka reads its file on each machine first.
+    pub(super) async fn check_finalization(&self) -> Result<Vec<String>, Failure> {
+        self.find_release().await?;
+        try_join_all(self.hosts.iter().map(ControllerHost::check_kafka)).await?;
+        let report: FinalizeReport =
+            self.controllers.leader().await?.ask(&Request::CheckFinalize { despite_brokers: false }).await?;
+        Ok(report.checked.iter().flat_map(describe_finalization).collect())
+    }
+
+    pub(super) async fn finalize(&self) -> Result<(), Failure> {
+        let lines = self.check_finalization().await?;
+        self.ask(
+            &lines,
+            "Type yes to finalize it; any other answer leaves the cluster as it is:",
+            "nothing was finalized",
+        )
+        .await?;
+        self.controllers.leader().await?.ask::<FinalizeReport>(&Request::Finalize { despite_brokers: false }).await?;
+        self.shell.say_with_time("finalized: ZooKeeper is no longer written to, and can be shut down");
+        Ok(())
+    }
+}

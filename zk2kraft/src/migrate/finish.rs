@@ -1,0 +1,115 @@
+//! The stage `finish`: raises `metadata.version`, writes the report, and removes what is ours.
+
+use std::time::Duration;
+
+use broker_service::settings::client_settings_among_controllers;
+use controller::failure::Failure;
+use controller::hand_over::KafkaRelease;
+use futures::future::try_join_all;
+use metadata_core::shell_command;
+use tokio::time::{Instant, sleep};
+
+use super::survey::{Stage, Survey};
+use super::{LOOK_EVERY, Migration};
+use crate::hosts::ControllerHost;
+
+/// Kafka's controllers tell their leader which versions they support some seconds after their start, and it refuses until then.
+const VOTERS_KNOWN_WITHIN: Duration = Duration::from_secs(45);
+
+const REPORT: &str = "report.html";
+
+/// The finalized `metadata.version` in the output of `kafka-features.sh describe`.
+fn find_metadata_version(described: &str) -> Option<&str> {
+    let line = described.lines().find(|line| line.contains("metadata.version"))?;
+    line.split_once("FinalizedVersionLevel:")?.1.split_whitespace().next()
+}
+
+impl Migration<'_> {
+    /// # Errors
+    /// Kafka's controllers have not taken over, they refuse the new version, or a machine can't be reached.
+    pub(crate) async fn finish(&self) -> Result<(), Failure> {
+        let survey = self.survey().await;
+        survey.require_all_machines()?;
+        match survey.stage() {
+            None => return Ok(()),
+            Some(Stage::Finish) => {}
+            Some(_) => {
+                return Err(Failure::blocked("Kafka's controllers have not taken over yet")
+                    .next("`zk2kraft migrate` goes on from where the cluster is"));
+            }
+        }
+        let release = self.find_release().await?;
+        // It is asked on each machine, because nothing of ours is removed beside a controller that does not work.
+        for host in &self.hosts {
+            self.raise_metadata_version(host, release).await?;
+        }
+        self.shell.say_with_time(format_args!("metadata.version and the other features are those of Kafka {release}"));
+        if survey.machines.iter().all(|it| it.state.as_ref().is_ok_and(|it| it.has_files_set_aside && it.has_program)) {
+            self.setup.folder.write_page(REPORT, &self.make_report(&survey, &self.setup.file.cluster).await?)?;
+            self.shell.say_with_time(format_args!("wrote {REPORT}"));
+        }
+        for host in &self.hosts {
+            host.remove_ours_beside_kafka(&self.setup.paths_for(host.id)).await?;
+        }
+        self.shell.say_with_time("removed zk2kraft from the controllers' machines");
+        Ok(())
+    }
+
+    async fn raise_metadata_version(&self, host: &ControllerHost<'_>, release: KafkaRelease) -> Result<(), Failure> {
+        let failed = |why: String| {
+            Failure::failed(format!("metadata.version was not raised to {release} through {}", host.host()))
+                .why(why)
+                .next("every broker and controller must run, with that release; then run the same command again")
+        };
+        let (protocol, client) = client_settings_among_controllers(&host.read_kafka_file().await?).map_err(failed)?;
+        let client = client.with("security.protocol", protocol);
+        let flag = if release.is_4() { "--release-version" } else { "--metadata" };
+        let (deadline, mut refusal) = (Instant::now() + VOTERS_KNOWN_WITHIN, None);
+        loop {
+            let (_, described) = host.run_features_tool(&client, shell_command!("describe")).await?;
+            if find_metadata_version(&described).is_some_and(|it| it.starts_with(&format!("{release}-"))) {
+                return Ok(());
+            }
+            if let Some(refusal) = refusal.filter(|_| Instant::now() > deadline) {
+                return Err(failed(refusal));
+            }
+            let (is_raised, said) =
+                host.run_features_tool(&client, shell_command!("upgrade {} {}", flag, release.to_string())).await?;
+            refusal = Some(said);
+            if !is_raised {
+                sleep(LOOK_EVERY).await;
+            }
+        }
+    }
+
+    /// Who has asked the controllers for what, as lines of JSON.
+    pub(super) async fn read_audit_logs(&self, survey: &Survey) -> Result<Vec<u8>, Failure> {
+        let reachable = self.hosts.iter().zip(&survey.machines).filter(|(_, it)| it.state.is_ok());
+        Ok(try_join_all(reachable.map(|(host, _)| host.read_audit_log())).await?.concat())
+    }
+
+    /// The page of `report`, made on a machine that has the log.
+    ///
+    /// # Errors
+    /// No such machine can be reached, or none has the program any longer.
+    pub(crate) async fn make_report(&self, survey: &Survey, name: &str) -> Result<String, Failure> {
+        let usable =
+            self.hosts.iter().zip(&survey.machines).filter(|(_, it)| it.state.as_ref().is_ok_and(|it| it.has_program));
+        let (host, _) = usable.max_by_key(|(_, it)| it.leads()).ok_or_else(|| {
+            Failure::failed("no controller's machine has zk2kraft")
+                .next(format!("`migrate` has written {REPORT} into its folder before it removed it"))
+        })?;
+        host.make_report(&self.read_audit_logs(survey).await?, name).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_finalized_level_counts_and_not_the_supported_one() {
+        let line = "Feature: metadata.version\tSupportedMinVersion: 3.3-IV3\tSupportedMaxVersion: 4.4-IV0\tFinalizedVersionLevel: 3.9-IV0\tEpoch: 9";
+        assert_eq!([line, "Timed out"].map(find_metadata_version), [Some("3.9-IV0"), None]);
+    }
+}

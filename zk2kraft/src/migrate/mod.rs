@@ -1,0 +1,173 @@
+//! Takes a cluster through the stages of a migration, or back. It keeps no state: each run begins with a [`Survey`] of the machines.
+//!
+//! - `survey` is what the controllers' machines show, and the [`Stage`] that follows from it; `screen` shows that;
+//! - `controllers`, `takeover`, `brokers`, `finalize`, `hand_over` and `finish` are the stages; `way_back` is the rollback.
+
+mod brokers;
+mod controllers;
+mod finalize;
+mod finish;
+mod hand_over;
+mod screen;
+mod survey;
+mod takeover;
+mod way_back;
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use controller::control::Request;
+use controller::failure::Failure;
+use controller::roll::{RollQuestion, RollReport};
+
+pub(crate) use self::finalize::describe_finalization;
+pub(crate) use self::survey::{Stage, Survey};
+pub(crate) use self::way_back::WayBack;
+use crate::cli::{Interrupt, Shell, confirm};
+use crate::fleet::ControllersArgs;
+use crate::hosts::ControllerHost;
+use crate::roll::RollOrder;
+use crate::setup::Setup;
+
+/// The pause between two looks at the machines.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// How far to go.
+pub(crate) struct MigrateOrder {
+    /// The last stage to do.
+    pub(crate) until: Stage,
+    /// For a trial: how many seconds the controllers stay in charge.
+    pub(crate) trial_seconds: Option<u64>,
+    pub(crate) roll: RollOrder,
+    pub(crate) dry_run: bool,
+}
+
+/// The migration of the cluster in `zk2kraft.toml`.
+pub(crate) struct Migration<'a> {
+    setup: &'a Setup,
+    hosts: Vec<ControllerHost<'a>>,
+    controllers: ControllersArgs,
+    interrupt: &'a Interrupt,
+    shell: &'a Shell,
+    /// Whether every question is answered with yes.
+    is_confirmed: bool,
+    /// Whether the cluster is too large for a backup on the way; `None` until this run has checked it.
+    is_large: Cell<Option<bool>>,
+}
+
+impl<'a> Migration<'a> {
+    /// # Errors
+    /// The name of a machine can't be used.
+    pub(crate) fn new(
+        setup: &'a Setup,
+        is_confirmed: bool,
+        interrupt: &'a Interrupt,
+        shell: &'a Shell,
+    ) -> Result<Self, Failure> {
+        let (hosts, controllers) = (ControllerHost::all(&setup.file)?, ControllersArgs::of_file(&setup.file));
+        Ok(Self { setup, hosts, controllers, interrupt, shell, is_confirmed, is_large: Cell::new(None) })
+    }
+
+    pub(crate) async fn survey(&self) -> Survey {
+        Survey::take(&self.hosts).await
+    }
+
+    /// The screen of `status`.
+    pub(crate) async fn describe(&self, survey: &Survey) -> Vec<String> {
+        let mut roll: Option<RollReport> = None;
+        if matches!(survey.stage(), Some(Stage::Brokers | Stage::Finalize)) && survey.leader().is_some() {
+            let asking = async { self.controllers.leader().await?.ask(&Request::Roll(RollQuestion::default())).await };
+            roll = asking.await.ok();
+        }
+        screen::lines(&self.setup.file, survey, roll.as_ref())
+    }
+
+    /// Shows the screen, and returns what it is made of.
+    pub(crate) async fn show(&self) -> Survey {
+        let survey = self.survey().await;
+        self.shell.say("");
+        self.describe(&survey).await.iter().for_each(|line| self.shell.say(line));
+        self.shell.say("");
+        survey
+    }
+
+    /// Shows these lines, and asks.
+    async fn ask(&self, lines: &[String], question: &str, not_done: &'static str) -> Result<(), Failure> {
+        lines.iter().for_each(|line| self.shell.say(line));
+        if self.is_confirmed { Ok(()) } else { confirm(question, not_done, self.shell).await }
+    }
+
+    /// Goes on from wherever the cluster is.
+    ///
+    /// # Errors
+    /// A stage fails or is refused, the operator does not confirm one, or a stop is requested.
+    pub(crate) async fn run(&self, order: MigrateOrder) -> Result<(), Failure> {
+        let mut survey = self.interrupt.unless_requested(async { Ok(self.show().await) }).await?;
+        if order.trial_seconds.is_some() && survey.stage().is_none_or(|stage| stage > Stage::Takeover) {
+            return Err(Failure::blocked("this can't be a trial: the brokers have already been taken over")
+                .next("leave out --trial"));
+        }
+        // Without this machine the others may still be a majority, and the cluster has no controller until they are started.
+        if survey.stage() != Some(Stage::HandOver) || !survey.is_any_given() {
+            survey.require_all_machines()?;
+        }
+        if order.dry_run {
+            return self.interrupt.unless_requested(self.check_next_stage(&survey, order)).await;
+        }
+        if !survey.is_any_given() {
+            survey = self.interrupt.unless_requested(self.bring_up(survey)).await?;
+        }
+        let Some(first) = survey.stage() else { return Ok(()) };
+        // The last broker may be back, and not in sync yet.
+        let first = if first == Stage::Finalize { Stage::Brokers } else { first };
+        for stage in Stage::ALL.into_iter().filter(|stage| (first..=order.until).contains(stage)) {
+            let goes_on = match stage {
+                Stage::Controllers => true,
+                Stage::Takeover => self.interrupt.unless_requested(self.take_over(order.trial_seconds)).await?,
+                Stage::Brokers => self.restart_brokers(order.roll.clone()).await?,
+                Stage::Finalize => self.interrupt.unless_requested(self.finalize()).await.map(|()| true)?,
+                // It is not interrupted, because the cluster has no controller meanwhile.
+                Stage::HandOver => self.hand_over().await.map(|()| true)?,
+                Stage::Finish => self.interrupt.unless_requested(self.finish()).await.map(|()| true)?,
+            };
+            if !goes_on {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Has the controllers run with their present files. Nothing is brought to a machine before the cluster has passed the checks.
+    async fn bring_up(&self, mut survey: Survey) -> Result<Survey, Failure> {
+        if !survey.has_log_of_ours() {
+            self.check().await?;
+        }
+        self.deploy_controllers(&survey).await?;
+        loop {
+            survey = self.survey().await;
+            if !survey.leader().is_some_and(|status| status.taking_over) {
+                break;
+            }
+            self.shell.say_with_time("waiting for the end of a takeover or a trial that is under way");
+            tokio::time::sleep(10 * LOOK_EVERY).await;
+        }
+        // The controllers stop if they give the role back.
+        self.start_controllers().await
+    }
+
+    /// Checks the next stage, and changes nothing.
+    async fn check_next_stage(&self, survey: &Survey, order: MigrateOrder) -> Result<(), Failure> {
+        match survey.stage() {
+            Some(Stage::Controllers) => self.check().await,
+            Some(Stage::Takeover) => {
+                self.check_takeover().await.map(|lines| lines.iter().for_each(|line| self.shell.say(line)))
+            }
+            Some(Stage::Brokers) => self.check_brokers(order.roll).await,
+            Some(Stage::Finalize) => {
+                self.check_finalization().await.map(|lines| lines.iter().for_each(|line| self.shell.say(line)))
+            }
+            Some(Stage::HandOver) if !survey.is_any_given() => self.check_hand_over().await.map(drop),
+            Some(Stage::HandOver | Stage::Finish) | None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! The screen that `status` and `migrate` show. Pure.
+
+use controller::StatusReport;
+use controller::failure::labelled_lines;
+use controller::roll::RollReport;
+
+use super::survey::{Stage, Survey, SurveyedMachine};
+use crate::hosts::DataDirState;
+use crate::setup::MigrationFile;
+
+const BAR_WIDTH: usize = 20;
+
+/// Where the lines below a stage begin.
+const INDENT: &str = "        ";
+
+/// `roll` is what the leader says of the restarts.
+pub(super) fn lines(file: &MigrationFile, survey: &Survey, roll: Option<&RollReport>) -> Vec<String> {
+    let (now, status) = (survey.stage(), survey.newest_status());
+    let way_back = match (now, survey.can_be_undone()) {
+        (None, _) => "done",
+        (_, Some(true)) => "can be undone",
+        (_, Some(false)) => "can't be undone",
+        (_, None) => "no controller leads, so how far it is can't be seen",
+    };
+    let release = file.brokers.release.rsplit('/').next().unwrap_or_default();
+    let mut lines = vec![format!("cluster {}: ZooKeeper -> {release}    {way_back}", file.cluster)];
+    for stage in Stage::ALL {
+        let mark = match now {
+            Some(now) if stage == now => "now",
+            Some(now) if stage as u8 == now as u8 + 1 => "next",
+            Some(now) if stage > now => "",
+            _ => "done",
+        };
+        let detail = match stage {
+            Stage::Controllers if survey.is_any_given() => String::new(),
+            Stage::Controllers => describe_machines(survey),
+            Stage::Takeover if status.is_some_and(|it| it.taking_over) => "under way".to_owned(),
+            Stage::Takeover if mark != "done" => "asks first".to_owned(),
+            Stage::Brokers => status.filter(|_| now >= Some(Stage::Brokers)).map(draw_bar).unwrap_or_default(),
+            Stage::Finalize if mark != "done" => "asks first; can't be undone".to_owned(),
+            Stage::HandOver if survey.is_any_given() => describe_machines(survey),
+            Stage::HandOver => "Kafka's own controllers take the place of ours".to_owned(),
+            Stage::Finish if mark != "done" => "raises metadata.version, and removes zk2kraft".to_owned(),
+            Stage::Takeover | Stage::Finalize | Stage::Finish => String::new(),
+        };
+        lines.push(format!("{mark:<5} {:<12} {detail}", stage.name()).trim_end().to_owned());
+        if stage == Stage::Brokers {
+            lines.extend(roll.iter().flat_map(|it| &it.waiting_for).map(|reason| format!("{INDENT}{reason}")));
+        }
+    }
+    lines.extend(
+        survey.machines.iter().filter_map(|it| it.state.as_ref().err()).map(|failure| format!("WARNING: {failure}")),
+    );
+    lines.extend(survey.leader().into_iter().flat_map(describe_health));
+    lines
+}
+
+fn describe_machines(survey: &Survey) -> String {
+    let describe = |machine: &SurveyedMachine| {
+        let state = match machine.data_dir() {
+            None => " (unknown)",
+            Some(_) if machine.leads() => " (leads)",
+            Some(_) if machine.status().is_some() => "",
+            Some(DataDirState::Absent) => " (not installed)",
+            Some(DataDirState::Ours) => " (DOWN)",
+            Some(DataDirState::RolledBack) => " (rolled back)",
+            Some(DataDirState::HandedOver) => " (Kafka is NOT STARTED)",
+            Some(DataDirState::KafkaStarted) => " (Kafka knows no leader)",
+            Some(DataDirState::Kafkas) => "",
+        };
+        format!("{}{state}", machine.host)
+    };
+    survey.machines.iter().map(describe).collect::<Vec<_>>().join(", ")
+}
+
+/// A broker counts once it is back.
+fn draw_bar(StatusReport { modes, .. }: &StatusReport) -> String {
+    let done = modes.in_kraft_mode.iter().filter(|id| !modes.fenced.contains(id)).count();
+    let all = modes.in_kraft_mode.len() + modes.remaining.len();
+    let filled = (done * BAR_WIDTH).checked_div(all).unwrap_or_default();
+    format!("{}{}  {done} of {all}", "#".repeat(filled), ".".repeat(BAR_WIDTH - filled))
+}
+
+fn describe_health(status: &StatusReport) -> Vec<String> {
+    let mut lines: Vec<_> = status.warnings.iter().flat_map(|warning| labelled_lines("WARNING: ", warning)).collect();
+    lines.extend(status.served.iter().flatten().flat_map(|it| it.sentences()).map(|lack| format!("WARNING: {lack}")));
+    // Before the takeover the reason is that it waits for the operator.
+    let reason = status
+        .reason
+        .as_ref()
+        .filter(|_| !status.zookeeper_may_go && (status.lag_records.is_some() || status.taking_over));
+    lines.extend(reason.into_iter().flat_map(|reason| labelled_lines("WAITING: ", reason)));
+    if status.unrepresentable_count + status.held_back_count + status.foreign_writes > 0
+        || !status.ignored_requests.is_empty()
+    {
+        lines.push(
+            "WARNING: ZooKeeper and the log don't have the same metadata: see `zk2kraft status --details`".to_owned(),
+        );
+    }
+    lines.extend(status.lag_records.filter(|_| !status.zookeeper_may_go).map(|lag| match lag {
+        0 => "ZooKeeper is up to date".to_owned(),
+        _ => "ZooKeeper is behind".to_owned(),
+    }));
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::survey::tests::{copy, survey};
+    use super::*;
+    use crate::setup::example_file;
+
+    #[test]
+    fn a_broker_that_died_after_its_restart_is_not_counted_and_has_its_reason() {
+        let survey = survey("LFo", |status| {
+            copy(status, &[1, 2], &[3, 4]);
+            (status.modes.fenced, status.lag_records) = (vec![2], Some(0));
+        });
+        let roll = RollReport { waiting_for: vec!["broker 2 is not back yet".to_owned()], ..RollReport::default() };
+        assert_eq!(
+            lines(&example_file(), &survey, Some(&roll)),
+            [
+                "cluster id: ZooKeeper -> kafka_2.13-4.4.0    can be undone",
+                "done  controllers  c1 (leads), c2, c3 (DOWN)",
+                "done  takeover",
+                "now   brokers      #####...............  1 of 4",
+                "        broker 2 is not back yet",
+                "next  finalize     asks first; can't be undone",
+                "      hand-over    Kafka's own controllers take the place of ours",
+                "      finish       raises metadata.version, and removes zk2kraft",
+                "ZooKeeper is up to date",
+            ]
+        );
+    }
+}

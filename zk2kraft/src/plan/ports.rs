@@ -1,0 +1,41 @@
+//! The ports that a migration opens.
+
+use super::Known;
+use crate::setup::{FIRST_PORT, Port};
+
+impl Known {
+    /// The listeners at which only clients are, and the controllers stand in. They can't pass a client's certificate on.
+    fn client_listeners(&self) -> Vec<&String> {
+        let between = self.inter_broker_listener.as_ref().filter(|_| !self.choices.migration_mode);
+        let served: Vec<_> = match &self.choices.file {
+            Some(file) => file.brokers.listeners.keys().collect(),
+            None => self.listeners.keys().filter(|name| !self.with_mtls.contains(*name)).collect(),
+        };
+        served.into_iter().filter(|name| between.is_some_and(|between| between != *name)).collect()
+    }
+
+    /// What firewalls must allow.
+    pub(super) fn ports(&self) -> String {
+        let first = self.choices.file.as_ref().map_or(FIRST_PORT, |file| file.controllers.first_port);
+        let port = |port: Port| first.saturating_add(port as u16);
+        let between = self.inter_broker_listener.as_deref().unwrap_or("the inter-broker listener");
+        let mut ports = vec![
+            format!("{} for each other", port(Port::Peers)),
+            format!("{} for each other and for brokers", port(Port::Own)),
+        ];
+        if !self.choices.migration_mode {
+            ports.push(format!("{} for brokers and for clients of {between}", port(Port::InterBroker)));
+        }
+        ports.extend(
+            self.client_listeners()
+                .into_iter()
+                .zip(port(Port::Clients)..)
+                .map(|(name, port)| format!("{port} for clients of {name}")),
+        );
+        format!(
+            "on the controllers {}, {} for Prometheus. They connect to ZooKeeper, and to every listener of the brokers",
+            ports.join(", "),
+            port(Port::Metrics)
+        )
+    }
+}

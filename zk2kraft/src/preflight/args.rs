@@ -1,0 +1,166 @@
+//! The flags that say what to check, and the check itself.
+
+use std::path::{Path, PathBuf};
+
+use broker_service::channel::ChannelSecurity;
+use checks::{BrokerFile, ControllerFacts, Finding, Procedure, check_all};
+use controller::failure::Failure;
+use controller::{describe_controllers, read_client_security};
+use kafka_config::BrokerConfig;
+use metadata_core::id::NodeId;
+use metadata_core::metadata_version::MetadataVersion;
+use store_zk::access_lists::PARTITIONS_READ_MAX;
+
+use super::machines::add_machines;
+use super::{Cluster, gather};
+use crate::backup;
+use crate::cli::{Shell, ZooKeeper, ZooKeeperArgs, channel_security, unusable_file};
+use crate::setup::Setup;
+
+/// What to check.
+#[derive(clap::Args)]
+pub(crate) struct CheckArgs {
+    #[command(flatten)]
+    pub(crate) zookeeper: ZooKeeperArgs,
+
+    /// Check this file, written by `backup` or `rehearse --dump`, instead of a live ZooKeeper
+    #[arg(long, value_name = "FILE")]
+    pub(crate) from: Option<PathBuf>,
+
+    /// The brokers' server.properties, to check their settings too, for example brokers/*.properties
+    #[arg(long, value_name = "FILE", num_args = 1..)]
+    broker_config: Vec<PathBuf>,
+
+    #[command(flatten)]
+    way: WayArgs,
+
+    /// The ids that the controllers will have, unless their file has them; no broker may have one of them
+    #[arg(long, value_name = "ID,..", value_delimiter = ',', default_values_t = [3000, 3001, 3002])]
+    node_ids: Vec<i32>,
+
+    /// The metadata version that the migration will start with, unless the controllers' file has it
+    #[arg(long, value_name = "VERSION", default_value_t = MetadataVersion::LATEST_PRODUCTION)]
+    metadata_version: MetadataVersion,
+}
+
+/// How to ask brokers for their settings, and what to check them for.
+#[derive(clap::Args, Default)]
+pub(crate) struct WayArgs {
+    /// How to connect to brokers whose listener is not PLAINTEXT, to ask for their settings: a file with Kafka's client
+    /// settings; by default the keys zk2kraft.client.* in the controllers' file
+    #[arg(long, value_name = "FILE")]
+    broker_client_config: Option<PathBuf>,
+
+    /// The listener at which brokers will find the controllers, if you have chosen it; by default the brokers'
+    /// inter-broker listener
+    #[arg(long, value_name = "NAME")]
+    inter_broker_listener: Option<String>,
+
+    /// The brokers will get migration settings first, as in docs/migration-mode.md: leave out what matters only for
+    /// brokers without them
+    #[arg(long)]
+    migration_mode: bool,
+}
+
+impl WayArgs {
+    /// How to connect to brokers.
+    ///
+    /// # Errors
+    /// A file can't be read or used.
+    pub(crate) fn security(&self, file: &ZooKeeperArgs) -> Result<ChannelSecurity, Failure> {
+        match (&self.broker_client_config, &file.zookeeper_config) {
+            (None, Some(path)) => read_client_security(&file.quorum()?).map_err(|error| unusable_file(path, &error)),
+            (client, _) => channel_security(client.as_deref()),
+        }
+    }
+
+    /// What is known of the controllers from their file, which may be unfinished or absent, and from these flags.
+    ///
+    /// # Errors
+    /// The file can't be read, or a value in it can't be used.
+    pub(crate) fn controllers(&self, file: &ZooKeeperArgs) -> Result<ControllerFacts, Failure> {
+        let unusable = |error| unusable_file(file.zookeeper_config.as_deref().unwrap_or(Path::new("")), &error);
+        let mut facts = describe_controllers(&file.quorum()?).map_err(unusable)?;
+        if let Some(name) = &self.inter_broker_listener {
+            facts.inter_broker_listener = Some(name.to_uppercase());
+        }
+        if self.migration_mode || file.setup.as_ref().is_some_and(|it| it.file.brokers.migration_mode) {
+            facts.procedure = Procedure::MigrationMode;
+        }
+        let missing = file.setup.iter().flat_map(|it| &it.missing);
+        facts.missing_files = missing.map(|(name, how)| (format!("secrets/{name}"), how.clone())).collect();
+        Ok(facts)
+    }
+}
+
+impl CheckArgs {
+    /// The cluster and the machines of `zk2kraft.toml`.
+    ///
+    /// # Errors
+    /// Its ZooKeeper can't be reached, or has another cluster.
+    pub(crate) async fn of_setup(setup: Setup) -> Result<Self, Failure> {
+        let (zookeeper, metadata_version) = (setup.zookeeper_args().await?, MetadataVersion::LATEST_PRODUCTION);
+        Ok(Self {
+            zookeeper,
+            from: None,
+            broker_config: Vec::new(),
+            way: WayArgs::default(),
+            node_ids: Vec::new(),
+            metadata_version,
+        })
+    }
+
+    pub(crate) fn migration_mode(&self) -> bool {
+        self.way.migration_mode || self.zookeeper.setup.as_ref().is_some_and(|it| it.file.brokers.migration_mode)
+    }
+
+    /// Gathers the facts, and applies every rule.
+    ///
+    /// # Errors
+    /// ZooKeeper or a file on this machine can't be read.
+    pub(crate) async fn examine(&self, shell: &Shell) -> Result<Examined, Failure> {
+        let zookeeper = backup::live_or_kept(&self.zookeeper, self.from.as_deref(), shell)?;
+        let mut controllers = self.way.controllers(&self.zookeeper)?;
+        if controllers.ids.is_empty() {
+            controllers.ids = self.node_ids.iter().copied().map(NodeId).collect();
+        }
+        controllers.metadata_version = self.zookeeper.quorum()?.metadata_version.unwrap_or(self.metadata_version);
+        let security = self.way.security(&self.zookeeper)?;
+        let mut cluster = gather(&zookeeper, &controllers, self.configs()?, &security).await?;
+        if let Some(setup) = &self.zookeeper.setup {
+            add_machines(setup, &security, &mut cluster.facts).await?;
+        }
+        Ok(Examined { findings: check_all(&cluster.facts), zookeeper, cluster })
+    }
+
+    /// The ZooKeeper, if the flags name a live one.
+    pub(crate) fn zookeeper(&self, shell: &Shell) -> Result<Option<ZooKeeper>, Failure> {
+        self.zookeeper.named(shell)
+    }
+
+    /// The brokers' files, by name.
+    ///
+    /// # Errors
+    /// One can't be read.
+    pub(crate) fn configs(&self) -> Result<Vec<BrokerFile>, Failure> {
+        let unusable = |error| Failure::failed("a broker's configuration can't be used").because(&error);
+        let read = |file: &PathBuf| {
+            Ok(BrokerFile { name: file.display().to_string(), config: BrokerConfig::read(file).map_err(unusable)? })
+        };
+        self.broker_config.iter().map(read).collect()
+    }
+}
+
+/// What was looked at, and what was found.
+pub(crate) struct Examined {
+    pub(crate) zookeeper: ZooKeeper,
+    pub(crate) cluster: Cluster,
+    pub(crate) findings: Vec<Finding>,
+}
+
+impl Examined {
+    /// Whether it takes minutes to read every znode with its access list, as a backup and a rehearsal do.
+    pub(crate) fn is_large(&self) -> bool {
+        self.cluster.facts.image.as_ref().is_some_and(|image| image.topics().partition_count() > PARTITIONS_READ_MAX)
+    }
+}

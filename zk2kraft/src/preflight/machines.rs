@@ -1,0 +1,139 @@
+//! Looks at the machines of `zk2kraft.toml`. Only a copy of this program is brought to the controllers' machines, to try their ports, and it
+//! is deleted as soon as it runs.
+
+use broker_service::channel::{ChannelSecurity, started_with};
+use checks::{BrokerFile, Facts, MachineFacts, MachineFault};
+use controller::failure::Failure;
+use futures::future::join_all;
+use futures::stream::{self, StreamExt as _};
+use kafka_config::kraft_mode::{in_kraft_mode, needed_at_start};
+use kafka_config::{Properties, SecurityProtocol, differences};
+use metadata_core::brokers::BrokerPresence;
+use metadata_core::id::NodeId;
+use metadata_core::image::Endpoint;
+
+use super::log_directories::judge_log_directories;
+use crate::export::BrokerLogs;
+use crate::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure};
+use crate::machine::AT_ONCE;
+use crate::setup::{FILE_NAME, Port, Setup};
+
+/// Adds the facts of every machine, with the brokers' files and log directories. `security` is for the connections to brokers.
+///
+/// # Errors
+/// This program or a secret can't be read. What is wrong with a machine is a fact.
+pub(super) async fn add_machines(setup: &Setup, security: &ChannelSecurity, facts: &mut Facts) -> Result<(), Failure> {
+    let (hosts, program) = (ControllerHost::all(&setup.file)?, OwnProgram::read()?);
+    let listen = async |host: &ControllerHost<'_>| match host.read_state().await?.status {
+        Some(_) => Ok(()),
+        None => host.listen(&program).await,
+    };
+    let listeners: Vec<Result<_, Failure>> = join_all(hosts.iter().map(listen)).await;
+    let listening = || hosts.iter().zip(&listeners).filter(|(_, it)| it.is_ok()).map(|(host, _)| host);
+    let addresses =
+        |ports: &[Port]| listening().flat_map(|host| ports.iter().map(|port| host.address(*port))).collect::<Vec<_>>();
+    let for_brokers =
+        addresses(if setup.file.brokers.migration_mode { &[Port::Own] } else { &[Port::Own, Port::InterBroker] });
+    let relayed = facts
+        .zookeeper
+        .registrations
+        .values()
+        .flat_map(|it| &it.endpoints)
+        .filter(|(name, _)| setup.file.brokers.listeners.contains_key(*name));
+    let mut for_controllers = addresses(&[Port::Peers, Port::Own]);
+    for_controllers.extend(relayed.map(|(_, listener)| listener.to_string()));
+    let servers = setup.file.zookeeper_servers();
+    for_controllers.extend(servers.iter().cloned());
+
+    // While a certificate is missing there is no such file, and that has its own finding.
+    let kafkas_file = |id| setup.derive_kafka_file(id).ok();
+    let inspect = async |(host, listener): (&ControllerHost<'_>, &Result<_, Failure>)| match listener {
+        Ok(_) => keep_if_all_closed(host.inspect(kafkas_file(host.id).as_ref(), &for_controllers).await, &servers),
+        Err(failure) => MachineFacts::new(host.host(), None).with(describe_failure(failure)),
+    };
+    let controller = hosts.first().and_then(|host| kafkas_file(host.id));
+    let context = BrokerInspection { setup, facts, security, controller: controller.as_ref(), addresses: &for_brokers };
+    let brokers = stream::iter(facts.zookeeper.registrations.iter().map(|(id, broker)| context.inspect(*id, broker)))
+        .buffered(AT_ONCE);
+    let (mut machines, brokers) =
+        tokio::join!(join_all(hosts.iter().zip(&listeners).map(inspect)), brokers.collect::<Vec<_>>());
+    join_all(listening().map(ControllerHost::stop_listening)).await.into_iter().collect::<Result<(), _>>()?;
+
+    let mut logs = Vec::new();
+    for (machine, found) in brokers {
+        machines.push(machine);
+        if let Some((file, dirs)) = found {
+            facts.brokers.files.push(file);
+            logs.extend(Some(dirs).filter(|it| !it.dirs.is_empty()));
+        }
+    }
+    if let Some(image) = &facts.image {
+        facts.log_directories = judge_log_directories(&logs, image, &setup.file.cluster);
+    }
+    facts.machines = machines;
+    Ok(())
+}
+
+/// One of ZooKeeper's servers may be down.
+fn keep_if_all_closed(mut machine: MachineFacts, servers: &[String]) -> MachineFacts {
+    let closed: Vec<_> = servers.iter().cloned().map(MachineFault::ClosedPort).collect();
+    if !closed.iter().all(|it| machine.faults.contains(it)) {
+        machine.faults.retain(|it| !closed.contains(it));
+    }
+    machine
+}
+
+/// What the look at each broker's machine needs.
+struct BrokerInspection<'a> {
+    setup: &'a Setup,
+    facts: &'a Facts,
+    security: &'a ChannelSecurity,
+    /// The file of Kafka's controller, which shows how brokers reach the controllers.
+    controller: Option<&'a Properties>,
+    /// The controllers' addresses.
+    addresses: &'a [String],
+}
+
+impl BrokerInspection<'_> {
+    async fn inspect(&self, id: NodeId, broker: &BrokerPresence) -> (MachineFacts, Option<(BrokerFile, BrokerLogs)>) {
+        let listener = broker.endpoints.get(&self.setup.file.brokers.inter_broker_listener);
+        let registered = listener.and_then(|it| it.host.as_deref());
+        let host = match BrokerHost::read(&self.setup.file, id, registered).await {
+            Ok(host) => host,
+            Err(failure) => {
+                return (
+                    MachineFacts::new(registered.unwrap_or("unknown"), Some(id)).with(describe_failure(&failure)),
+                    None,
+                );
+            }
+        };
+        let dynamic = self.facts.image.as_ref().map(|image| needed_at_start(image, id)).unwrap_or_default();
+        let new = self
+            .controller
+            .map(|controller| in_kraft_mode(id, &host.config().clone().with_settings(&dynamic), controller));
+        let (mut machine, dirs) = host.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), self.addresses).await;
+        machine.faults.extend(new.and_then(Result::err).map(MachineFault::ConfigRefused));
+        if !host.is_running() {
+            let cause = format!("no broker there was started with {}", host.place());
+            machine.faults.push(MachineFault::Unusable {
+                cause,
+                remedy: format!("write the path in brokers.config of {FILE_NAME} as `ps` shows it there"),
+            });
+        }
+        let endpoint = listener.and_then(|it| {
+            let security_protocol = it.security_protocol.parse::<SecurityProtocol>().ok()?.number();
+            Some(Endpoint { host: it.host.clone()?, port: it.port.try_into().ok()?, security_protocol })
+        });
+        // A broker that does not answer has its own finding.
+        if let Some(endpoint) = endpoint.filter(|_| self.facts.brokers.settings.contains_key(&id))
+            && let Ok(running) = started_with(&endpoint, id, self.security).await
+        {
+            machine.faults.extend(
+                differences(host.config(), &running).iter().map(|it| MachineFault::ChangedFile(it.to_string())),
+            );
+        }
+        // ZooKeeper may have generated the id.
+        let config = host.config().clone().with_settings(&[("broker.id".to_owned(), id.to_string())].into());
+        (machine, Some((BrokerFile { name: host.place(), config }, BrokerLogs { id, dirs })))
+    }
+}

@@ -1,0 +1,83 @@
+//! The findings in words.
+
+use checks::{BrokerFacts, Group, Severity, grouped};
+use controller::failure::Failure;
+use controller::words::counted;
+
+use super::Examined;
+
+/// How many groups are shown for a code; `--json` has all findings.
+const SHOWN_MAX: usize = 10;
+
+/// What a check has found.
+pub(crate) struct Verdict {
+    /// The findings, each cause once.
+    pub(crate) lines: Vec<String>,
+    /// The cluster, and how many findings there are.
+    pub(crate) summary: String,
+    pub(crate) blockers: usize,
+}
+
+impl Verdict {
+    pub(crate) fn of(Examined { cluster, findings, .. }: &Examined) -> Self {
+        let (groups, seen, facts) = (grouped(findings), &cluster.summary, &cluster.facts);
+        let blockers = findings.iter().filter(|finding| finding.severity == Severity::Blocker).count();
+        let partitions =
+            facts.image.as_ref().map(|image| format!(", {}", counted(image.topics().partition_count(), "partition")));
+        let summary = format!(
+            "cluster {} at {}, {}, {}{}; {}",
+            seen.cluster_id,
+            seen.place,
+            counted(facts.brokers.running.len(), "broker"),
+            counted(seen.topics, "topic"),
+            partitions.unwrap_or_default(),
+            match mention_unasked_brokers(&facts.brokers) {
+                Some(unasked) if blockers == 0 => format!("not finished: {unasked}"),
+                Some(unasked) => format!("{}; {unasked}", by_severity(&groups)),
+                None => by_severity(&groups),
+            }
+        );
+        Self { lines: shown(&groups), summary, blockers }
+    }
+
+    /// # Errors
+    /// Blocked, if there is a blocker.
+    pub(crate) fn refuse_blockers(&self) -> Result<(), Failure> {
+        if self.blockers == 0 {
+            return Ok(());
+        }
+        Err(Failure::blocked("this cluster can't be migrated yet")
+            .why(&self.summary)
+            .next("fix each blocker, then run the same command again; `zk2kraft check --explain CODE` explains a code"))
+    }
+}
+
+/// What a verdict has to add if it does not hold for all brokers.
+pub(crate) fn mention_unasked_brokers(BrokerFacts { not_asked, running, .. }: &BrokerFacts) -> Option<String> {
+    let (unasked, all) = (not_asked.len(), counted(running.len(), "broker"));
+    (unasked > 0).then(|| format!("{unasked} of {all} could not be asked for their settings, which may hold blockers"))
+}
+
+/// How many causes there are of each severity, for example "1 blocker, 2 warnings, 0 notes".
+pub(crate) fn by_severity(groups: &[Group<'_>]) -> String {
+    let counted = [Severity::Blocker, Severity::Warning, Severity::Note].map(|severity| {
+        let count = groups.iter().filter(|group| group.code.severity() == severity).count();
+        counted(count, severity.name())
+    });
+    counted.join(", ")
+}
+
+/// The text of each group, but for at most [`SHOWN_MAX`] of each code.
+fn shown(groups: &[Group<'_>]) -> Vec<String> {
+    let of_code = groups.chunk_by(|one, next| one.code == next.code);
+    let lines_of = |group: &Group<'_>| group.text().lines().map(str::to_owned).collect::<Vec<_>>();
+    let lines = of_code.flat_map(|groups| {
+        let more = groups.len().saturating_sub(SHOWN_MAX);
+        let more = groups
+            .first()
+            .filter(|_| more > 0)
+            .map(|group| format!("and {more} more causes of {}: --json has all", group.code.name()));
+        groups.iter().take(SHOWN_MAX).flat_map(lines_of).chain(more)
+    });
+    lines.collect()
+}

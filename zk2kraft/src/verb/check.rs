@@ -1,0 +1,109 @@
+//! `zk2kraft check`: finds what would go wrong before the migration starts.
+
+use std::path::{Path, PathBuf};
+
+use checks::Code;
+use controller::failure::Failure;
+
+use super::output::Output;
+use super::report::{NightArgs, foresee};
+use crate::cli::{Interrupt, Outcome, Shell, VerbResult};
+use crate::preflight::{CheckArgs, Verdict};
+use crate::report::page;
+
+/// Where the plan is written beside `zk2kraft.toml`.
+const PLAN: &str = "plan.html";
+
+#[derive(clap::Args)]
+pub struct Args {
+    #[command(flatten)]
+    pub(super) checks: CheckArgs,
+    /// Rehearse the migration in memory too, and write the plan into this HTML file. With zk2kraft.toml that is done anyway, into plan.html
+    #[arg(long, value_name = "FILE")]
+    plan: Option<PathBuf>,
+    /// Whether the plan gets a rehearsal; by default up to 100,000 partitions, because above that it takes minutes
+    #[arg(long, value_name = "BOOL")]
+    rehearse: Option<bool>,
+    #[command(flatten)]
+    night: NightArgs,
+    /// Explain this code of a finding, for example BROKER_ABSENT, and check nothing
+    #[arg(long, value_name = "CODE", exclusive = true)]
+    pub(super) explain: Option<String>,
+}
+
+fn explain_code(asked: &str) -> VerbResult {
+    let Some(code) = Code::ALL.iter().find(|code| code.name().eq_ignore_ascii_case(asked)) else {
+        let codes: Vec<_> = Code::ALL.iter().map(|code| code.name()).collect();
+        return Err(
+            Failure::usage(format!("there is no finding {asked}")).next(format!("the codes are {}", codes.join(", ")))
+        );
+    };
+    let (name, severity, meaning) = (code.name(), code.severity().name(), code.meaning());
+    let outcome = Outcome::done().field("code", name).field("severity", severity).field("meaning", meaning);
+    Ok(outcome.say(format!("{name}, a {severity}: {meaning}")))
+}
+
+pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+    match &args.explain {
+        Some(code) => explain_code(code),
+        None => Interrupt::listen()?.unless_requested(check(&args, shell)).await,
+    }
+}
+
+async fn check(args: &Args, shell: &Shell) -> VerbResult {
+    let has_setup = args.checks.zookeeper.setup.is_some();
+    let output =
+        args.plan.as_deref().or(has_setup.then_some(Path::new(PLAN))).map(|to| Output::begin(to, shell)).transpose()?;
+    let examined = args.checks.examine(shell).await?;
+    let (verdict, cluster) = (Verdict::of(&examined), &examined.cluster);
+    verdict.lines.iter().for_each(|line| shell.say(line));
+    let mut outcome = Outcome::done()
+        .field("cluster_id", &cluster.summary.cluster_id)
+        .field("partitions", cluster.facts.image.as_ref().map(|image| image.topics().partition_count()))
+        .field("blockers", verdict.blockers)
+        .field("unasked_brokers", cluster.facts.brokers.not_asked.len())
+        .field("findings", &examined.findings);
+    if let Some(output) = output {
+        let rehearses = args.rehearse.unwrap_or(!examined.is_large()) && verdict.blockers == 0;
+        let report = foresee(&args.checks, &args.night, &examined, rehearses, shell).await?;
+        let written = format!("the plan is {output}");
+        output.write(&page(&report), Outcome::done(), shell)?;
+        match &report.rehearsal {
+            Some(rehearsal) if rehearsal.divergent > 0 => {
+                return Err(Failure::divergent(format!(
+                    "{} znodes differ from what they should be in the rehearsal",
+                    rehearsal.divergent
+                ))
+                .next("this is a bug: report it, with a file written by `zk2kraft tool rehearse --dump FILE`"));
+            }
+            Some(_) => {
+                shell.say("the migration and the way back were rehearsed on a copy in memory, and nothing was lost")
+            }
+            None if verdict.blockers == 0 => shell.say("the migration was not rehearsed: --rehearse true does that"),
+            None => {}
+        }
+        shell.say(written);
+        outcome = outcome.field("plan", &report.plan);
+    }
+    if let Err(failure) = verdict.refuse_blockers() {
+        return Err(failure.fields(outcome.into_fields().unwrap_or_default()));
+    }
+    let next = match has_setup {
+        true => "next: zk2kraft migrate --trial; or without --trial, when the time has come",
+        false => "no machine was looked at: `zk2kraft init` writes the file with which `check` does that too",
+    };
+    Ok(outcome.say(verdict.summary).say(next))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_code_is_explained() {
+        for code in Code::ALL {
+            explain_code(&code.name().to_lowercase()).unwrap_or_else(|_| panic!("{}", code.name()));
+        }
+        assert!(explain_code("NO_SUCH").unwrap_err().steps()[0].contains("BROKER_ABSENT"));
+    }
+}

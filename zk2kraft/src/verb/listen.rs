@@ -1,0 +1,32 @@
+//! `zk2kraft tool listen`: holds a controller's ports for a while, so that `check` can try the firewalls before any controller exists.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use controller::failure::Failure;
+
+use crate::cli::{Outcome, Shell, VerbResult};
+
+/// It ends by itself, in case `check` is killed.
+const LISTENS_FOR: Duration = Duration::from_secs(300);
+
+#[derive(clap::Args)]
+pub struct Args {
+    /// Where to listen
+    #[arg(value_name = "HOST:PORT", required = true)]
+    addresses: Vec<String>,
+}
+
+pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+    let bind = |address| {
+        TcpListener::bind(address)
+            .map_err(|error| Failure::failed(format!("can't listen at {address}")).because(&error))
+    };
+    for listener in args.addresses.iter().map(bind).collect::<Result<Vec<_>, _>>()? {
+        // Each connection is closed at once, and nothing is read from it.
+        std::thread::spawn(move || listener.incoming().for_each(drop));
+    }
+    shell.say("listening");
+    tokio::time::sleep(LISTENS_FOR).await;
+    Ok(Outcome::done())
+}

@@ -1,0 +1,75 @@
+//! `zk2kraft migrate`: goes on from wherever the cluster is; and the steps that do one of its stages.
+
+use controller::failure::Failure;
+
+use super::roll::RestartArgs;
+use crate::cli::{Interrupt, Outcome, Shell, VerbResult};
+use crate::migrate::{MigrateOrder, Migration, Stage, Survey};
+use crate::setup::Setup;
+
+#[derive(clap::Args)]
+pub struct Args {
+    /// Stop once this stage is done
+    #[arg(long, value_name = "STAGE", default_value = "finish")]
+    until: Stage,
+    /// Only try the takeover: stay in charge for a minute, or this long, then give the brokers their own controller back
+    #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "60", value_parser = clap::value_parser!(u64).range(..=86_400), conflicts_with_all = ["until", "brokers"])]
+    trial: Option<u64>,
+    /// Check the next stage, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Don't ask before the takeover, nor before the point of no return; required if standard input is not a terminal
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    restarts: RestartArgs,
+}
+
+pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+    let (setup, interrupt) = (Setup::require()?, Interrupt::listen()?);
+    let migration = Migration::new(&setup, args.yes, &interrupt, shell)?;
+    let dry_run = args.dry_run;
+    migration
+        .run(MigrateOrder { until: args.until, trial_seconds: args.trial, roll: args.restarts.order(), dry_run })
+        .await?;
+    if dry_run {
+        return Ok(Outcome::done().say("this was a dry run: nothing was changed").field("dry_run", true));
+    }
+    Ok(conclude(&migration.show().await))
+}
+
+fn conclude(survey: &Survey) -> Outcome {
+    let outcome = Outcome::done().field("stage", survey.stage()).field("can_be_undone", survey.can_be_undone());
+    outcome.say(match (survey.stage(), survey.can_be_undone()) {
+        (None, _) => "the cluster runs nothing but Apache Kafka. Shut ZooKeeper down, unless other programs use it",
+        (_, Some(false)) => "`zk2kraft migrate` goes on from here",
+        _ => "the cluster can stay like this for days; `zk2kraft migrate` goes on from here, and `zk2kraft rollback` goes back",
+    })
+}
+
+/// The stages that have no verb of their own.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum SingleStage {
+    Controllers,
+    HandOver,
+    Finish,
+}
+
+/// Does one stage without a question. The controllers refuse what is not due.
+pub(super) async fn run_stage(stage: SingleStage, shell: &Shell) -> VerbResult {
+    let (setup, interrupt) = (Setup::require()?, Interrupt::never());
+    let migration = Migration::new(&setup, true, &interrupt, shell)?;
+    match stage {
+        SingleStage::Controllers => match migration.survey().await {
+            survey if survey.is_any_given() => {
+                return Err(
+                    Failure::blocked("the log was handed over to Kafka's controllers").next("run `zk2kraft migrate`")
+                );
+            }
+            survey => migration.deploy_controllers(&survey).await?,
+        },
+        SingleStage::HandOver => migration.hand_over().await?,
+        SingleStage::Finish => migration.finish().await?,
+    }
+    Ok(conclude(&migration.show().await))
+}
