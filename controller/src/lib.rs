@@ -53,7 +53,7 @@ pub use self::hand_over::quorum_seal::{HandOverOptions, HandOverReport};
 pub use self::interceptor::Interceptor;
 pub use self::options::{ControllerOptions, ServeBrokers};
 pub use self::process::{Controller, check_topic_config, zk_store};
-pub use self::quorum::{MemberReport, QuorumReport};
+pub use self::quorum::{MemberReport, QuorumReport, SILENT_MS};
 #[cfg(feature = "test-requests")]
 pub use self::random_changes::random_changes_need;
 pub use self::report::health::HealthReport;
@@ -64,8 +64,8 @@ pub use self::report::served::ServedReport;
 pub use self::report::tool_requests::IgnoredRequestReport;
 pub use self::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, DifferenceReport, FamilyReport, FinalizeChecks,
-    FinalizeReport, GateReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport, peak_resident_bytes,
-    peak_resident_bytes_of, sentence,
+    FinalizeReport, GateReport, HeldBackReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport,
+    peak_resident_bytes, peak_resident_bytes_of, sentence,
 };
 pub use self::rollback::another_try::set_aside;
 pub use self::rollback::report::{RollbackReport, RollbackStep};

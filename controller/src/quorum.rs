@@ -21,7 +21,7 @@ const LEADER_WITHIN: Duration = Duration::from_secs(30);
 
 /// After this many milliseconds without a message a controller is called silent, and what it last reported no longer
 /// counts.
-pub(crate) const SILENT_MS: u64 = 15_000;
+pub const SILENT_MS: u64 = 15_000;
 
 impl DataDir {
     /// The quorum of a directory that is not open: enough to compare, not to claim.
@@ -98,33 +98,6 @@ impl QuorumReport {
         };
         self.members.iter().filter_map(word).collect()
     }
-
-    /// The report as lines for a terminal; none for a quorum of one.
-    pub fn lines(&self) -> Vec<String> {
-        if self.members.len() < 2 {
-            return Vec::new();
-        }
-        let leader = match self.leader {
-            Some(leader) => format!("controller {leader} leads in epoch {}", self.epoch),
-            None => format!("no leader; epoch {}", self.epoch),
-        };
-        let mut lines =
-            vec![format!("quorum: {leader}{}", if self.majority { "" } else { "; NO MAJORITY can be reached" })];
-        lines.extend(self.members.iter().map(|member| {
-            let voter = if member.voter { "" } else { ", does not vote" };
-            let state = match (member.end_offset, member.lag_records, member.silent_ms) {
-                (Some(end), Some(0), _) => format!("log ends at {end}"),
-                (Some(end), Some(lag), _) => format!("log ends at {end}, {lag} records behind"),
-                (_, _, Some(silent @ ..SILENT_MS)) => {
-                    format!("heard from {silent} ms ago, but has not reported where its log ends")
-                }
-                (_, _, Some(silent)) => format!("SILENT for {} s", silent / 1000),
-                _ => "was never heard from".to_owned(),
-            };
-            format!("  controller {} at {}: {state}{voter}", member.id, member.address)
-        }));
-        lines
-    }
 }
 
 impl Controller {
@@ -152,7 +125,7 @@ fn describe_seal(seal: QuorumSeal, is_taken_back: bool) -> Option<String> {
         QuorumSeal::RolledBack => "rolled back: the brokers have their own controller again",
         QuorumSeal::HandOverBegun => {
             "a hand-over to Apache Kafka's controllers was begun and is not done, so the cluster has no active \
-             controller: run `hand-over` again to finish it, or call it off with `hand-over --undo`"
+             controller: run `step hand-over` again to finish it, or call it off with `step hand-over --undo`"
         }
         QuorumSeal::HandedOver => "handed over: Apache Kafka's controllers go on with this log",
     };
@@ -253,61 +226,10 @@ pub(crate) fn members_unchanged(error: Error) -> Failure {
 mod tests {
     use super::*;
 
-    fn member(id: i32, end: Option<i64>, own_end: i64) -> MemberReport {
-        MemberReport {
-            id,
-            address: format!("h:{id}"),
-            voter: id != 3,
-            end_offset: end,
-            lag_records: end.map(|end| own_end - end),
-            silent_ms: (id != 2).then_some(17_100),
-        }
-    }
-
     #[test]
     fn an_undone_hand_over_does_not_claim_that_kafkas_controllers_go_on() {
         let describe = |is_taken_back| describe_seal(QuorumSeal::HandedOver, is_taken_back).unwrap();
         assert!(describe(false).contains("Kafka's controllers go on"));
         assert!(describe(true).contains("no controller is active yet"));
-    }
-
-    #[test]
-    fn the_members_are_told_a_line_each() {
-        let mut report = QuorumReport {
-            leader: Some(1),
-            epoch: 4,
-            voter: true,
-            majority: true,
-            members: vec![member(0, Some(40), 40), member(1, Some(30), 40), member(2, None, 40), member(3, None, 40)],
-        };
-        let just_heard = MemberReport { silent_ms: Some(80), ..member(3, None, 40) };
-        assert_eq!(
-            report.lines(),
-            [
-                "quorum: controller 1 leads in epoch 4",
-                "  controller 0 at h:0: log ends at 40",
-                "  controller 1 at h:1: log ends at 30, 10 records behind",
-                "  controller 2 at h:2: was never heard from",
-                "  controller 3 at h:3: SILENT for 17 s, does not vote",
-            ]
-        );
-        report.members = vec![
-            MemberReport { silent_ms: Some(0), ..member(0, Some(40), 40) },
-            MemberReport { silent_ms: Some(11_200), ..member(1, Some(40), 40) },
-            member(2, None, 40),
-            just_heard,
-        ];
-        assert_eq!(
-            report.out_of_step(),
-            [
-                "controller 1 at h:1 has sent nothing for 11 s: check its log, and start it",
-                "controller 2 at h:2 has never sent anything: check its log, and start it",
-            ]
-        );
-        assert!(report.lines()[4].contains("heard from 80 ms ago"), "{:?}", report.lines());
-        (report.leader, report.majority) = (None, false);
-        assert_eq!(report.lines()[0], "quorum: no leader; epoch 4; NO MAJORITY can be reached");
-        report.members.truncate(1);
-        assert_eq!(report.lines(), [""; 0], "a quorum of one has nothing to report");
     }
 }

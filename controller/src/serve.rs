@@ -26,7 +26,9 @@ impl Handler for Controller {
             Request::CheckGo { without } => to_value(self.check_go(&without).await?),
             Request::CheckFinalize { despite_brokers } => to_value(self.check_finalize(despite_brokers).await?),
             Request::Roll(question) => to_value(self.roll(&question).await?),
-            Request::AllowRestart { question, by } => to_value(self.allow_restart(question, &by).await?),
+            Request::AllowRestart { question, by, valid_for } => {
+                to_value(self.allow_restart(question, &by, valid_for).await?)
+            }
             Request::ReturnPermits { by } => {
                 self.permits.take_back(&by);
                 Ok(Value::Null)

@@ -8,6 +8,12 @@ pub fn counted(count: impl Display, noun: &str) -> String {
     format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
 }
 
+/// Ids with commas between them, or "none".
+pub fn ids(ids: impl Iterator<Item = i32>) -> String {
+    let ids: Vec<_> = ids.map(|id| id.to_string()).collect();
+    if ids.is_empty() { "none".to_owned() } else { ids.join(", ") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -101,7 +101,7 @@ impl fmt::Display for Blocker {
             Self::Controller(text) => write!(f, "{text}, so the migration is not finalized automatically"),
             Self::Divergent { znodes, first } => write!(
                 f,
-                "{znodes} znodes differ from the metadata log ({}{}): `verify` shows them, and `verify --mend` makes them equal",
+                "{znodes} znodes differ from the metadata log ({}{}): `step verify` shows them, and `step verify --mend` makes them equal",
                 first.join(", "),
                 if *znodes > first.len() as u64 { ", and more" } else { "" }
             ),

@@ -11,6 +11,7 @@ use migration::{Decision, Reasons, State, Status};
 use tokio::time::interval;
 
 use crate::cli::{Interrupt, Progress, Shell};
+use crate::wording::describe_copy;
 
 /// How often to check the progress of states that don't report it.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -195,7 +196,7 @@ impl<'a> Narrator<'a> {
 
 /// What was copied and synced, for people.
 pub fn manifest(status: &StatusReport) -> Vec<String> {
-    let mut lines: Vec<String> = status.copy.iter().flat_map(|copy| copy.lines()).collect();
+    let mut lines: Vec<String> = status.copy.iter().flat_map(describe_copy).collect();
     if let Some(sync) = &status.sync {
         lines.push(format!(
             "synced ZooKeeper: {} compared, {} written, {} deleted, {:.1} s",

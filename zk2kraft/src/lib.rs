@@ -32,5 +32,6 @@ pub mod restart;
 mod roll;
 mod setup;
 mod verb;
+pub mod wording;
 
 pub use self::verb::{Verb, record_fields};

@@ -189,7 +189,7 @@ codes! {
         "no broker can be restarted before the reassignment is complete";
     TooFewReplicas = "TOO_FEW_REPLICAS", Warning,
         "clients can't write to these topics while one of their brokers restarts: they have a single replica, or \
-         `min.insync.replicas` requires all of them. `next` refuses to restart such a broker, so add replicas weeks \
+         `min.insync.replicas` requires all of them. `migrate` refuses to restart such a broker, so add replicas weeks \
          before";
     DynamicProtocolMap = "DYNAMIC_PROTOCOL_MAP", Warning,
         "a broker's dynamic `listener.security.protocol.map` lacks the controllers' listener, so it would ignore all \
@@ -210,7 +210,7 @@ codes! {
     BrokerIdGenerated = "BROKER_ID_GENERATED", Warning,
         "the file has no `broker.id`: ZooKeeper generated one, which KRaft does not do";
     BrokerNotAsked = "BROKER_NOT_ASKED", Warning,
-        "a broker could not be asked for its settings, and `go` will ask it: name its file with `--broker-config`, or \
+        "a broker could not be asked for its settings, and the takeover will ask it: name its file with `--broker-config`, or \
          use `--broker-client-config`";
     FileChanged = "FILE_CHANGED", Warning,
         "a broker runs with other settings than its file has. It is not restarted without `--despite-differences`";

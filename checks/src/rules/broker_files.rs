@@ -66,7 +66,7 @@ fn judge_file(file: &BrokerFile, version: MetadataVersion) -> Vec<Finding> {
             Some(id) if id.contains("${") => "broker.id is a reference that only the broker itself can follow",
             _ => "no broker.id, so ZooKeeper generated one; brokers in KRaft mode need theirs in the file",
         };
-        let remedy = "run `next` on the broker's machine: it takes the id from meta.properties in log.dirs";
+        let remedy = "run `step next` on the broker's machine: it takes the id from meta.properties in log.dirs";
         found(Code::BrokerIdGenerated, cause.to_owned(), remedy)
     });
     // Any controllers do, because only the broker's own settings are judged.

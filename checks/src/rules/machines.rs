@@ -35,7 +35,8 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
         MachineFault::ConfigRefused(why) => (
             Code::BrokerConfigRefused,
             format!("the new release refuses the file for KRaft mode: {why}"),
-            "change that in the present file".to_owned(),
+            "change that in the broker's present file, or for a controller under [settings] in zk2kraft.toml"
+                .to_owned(),
         ),
         MachineFault::Overridden(key) => (
             Code::BrokerConfigRefused,

@@ -51,6 +51,8 @@ pub enum Request {
         question: RollQuestion,
         /// Who restarts them, for other operators.
         by: String,
+        /// For how long, if less than ten minutes will do, because the permit is renewed.
+        valid_for: Option<std::time::Duration>,
     },
     /// The brokers that this operator was allowed to restart are not restarted after all.
     ReturnPermits {

@@ -129,7 +129,7 @@ fn replay(loader: &mut ImageLoader, batch: &DumpedBatch) -> Result<(), Failure> 
 
 fn contradiction(batch: &DumpedBatch) -> Failure {
     Failure::damaged(format!("{} is inconsistent at offset {}", batch.file.display(), batch.header.base_offset))
-        .next("inspect it with `dump-log`, and restore the data directory from a backup")
+        .next("inspect it with `tool dump-log`, and restore the data directory from a backup")
 }
 
 /// The metadata records of a batch; none in a batch of control records.

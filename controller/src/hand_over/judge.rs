@@ -46,7 +46,7 @@ pub fn judge(standing: &Standing<'_>) -> Judgement {
     if state != ZkMigrationState::PostMigration {
         judgement
             .blockers
-            .push(format!("the migration is not finalized (its log is in state {state}): run `finalize` first"));
+            .push(format!("the migration is not finalized (its log is in state {state}): run `step finalize` first"));
     }
     let (version, lowest) = (image.metadata_version_or_lowest(), release.lowest_metadata_version());
     if version < lowest {

@@ -132,9 +132,9 @@ fn judge(here: &LeftBehind, answers: &BTreeMap<NodeId, Answer>) -> Result<(), Fa
     let is_finalized = here.state == ZkMigrationState::PostMigration;
     let not_finalized = format!("the log here is in state {}: the migration was not finalized by then", here.state);
     let as_before = if is_finalized {
-        "start the controller there as before; `hand-over --to RELEASE` hands every directory over"
+        "start the controller there as before; `step hand-over --to RELEASE` hands every directory over"
     } else {
-        "start the controller there as before; `finalize` and then `hand-over --to RELEASE` hand every directory over"
+        "start the controller there as before; `step finalize` and then `step hand-over --to RELEASE` hand every directory over"
     };
     if answers.is_empty() {
         return match is_finalized {
@@ -196,7 +196,7 @@ fn led(here: &LeftBehind, leader: NodeId, voters: &BTreeSet<NodeId>, log: Kafkas
                 "the log here ends at offset {} in epoch {}, and Kafka's does not go on from there: Kafka would cut off what differs",
                 here.end.end_offset, here.end.epoch
             ))
-            .next("keep the directory as it is; `dump-log` shows the changes at its end, so that you can repeat them \
+            .next("keep the directory as it is; `tool dump-log` shows the changes at its end, so that you can repeat them \
                    with Kafka's tools")
             .next("format a new directory with kafka-storage for Kafka's controller there")),
         _ => Ok(()),

@@ -241,7 +241,7 @@ impl Reading {
             ),
             Family::gauge(
                 "zk2kraft_trial",
-                "1 during `go --trial`, after which the controllers stop on purpose",
+                "1 during a trial, after which the controllers stop on purpose",
                 Some(f64::from(u8::from(self.on_trial))),
             ),
             Family::gauge(

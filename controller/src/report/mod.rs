@@ -24,7 +24,6 @@ use crate::report::measured::CopyTimes;
 use crate::report::modes::BrokerModes;
 use crate::report::served::ServedReport;
 use crate::report::tool_requests::IgnoredRequestReport;
-use crate::words::counted;
 
 /// How many warnings of a copy or a sync a report lists; all are counted.
 const WARNINGS_MAX: usize = 100;
@@ -309,40 +308,6 @@ impl CopyReport {
             warning_count,
         })
     }
-
-    /// The report as lines for a terminal.
-    pub fn lines(&self) -> Vec<String> {
-        let rate = if self.seconds > 0.0 { self.records as f64 / self.seconds } else { 0.0 };
-        let mut lines = vec![
-            format!(
-                "copied {} records in {} batches, {:.1} s ({rate:.0} records/s)",
-                self.records, self.batches, self.seconds
-            ),
-            format!(
-                "  {:.1} s reading, {:.1} s transforming, {:.1} s appending; {} round trips for {} znodes",
-                self.read_seconds,
-                self.transform_seconds,
-                self.append_seconds,
-                self.zookeeper_requests,
-                self.znodes_read
-            ),
-        ];
-        lines.extend(self.by_type.iter().map(|(name, count)| format!("  {count:>9}  {name}")));
-        if self.pending_deletions > 0 {
-            lines.push(format!(
-                "  left out because they are being deleted: {}",
-                counted(self.pending_deletions, "topic")
-            ));
-        }
-        if self.warning_count > 0 {
-            lines.push(format!("  {}:", counted(self.warning_count, "warning")));
-            lines.extend(self.warnings.iter().take(10).map(|warning| format!("    {warning}")));
-            if self.warning_count > 10 {
-                lines.push("    ... (`status --json` lists more)".to_owned());
-            }
-        }
-        lines
-    }
 }
 
 impl SyncedReport {
@@ -359,21 +324,6 @@ impl SyncedReport {
 }
 
 impl StatusReport {
-    /// How complete ZooKeeper is once no change is in flight, in words.
-    pub fn zookeeper_has(&self) -> String {
-        match self.unrepresentable_count {
-            0 => "ZooKeeper has everything".to_owned(),
-            1 => "ZooKeeper has everything but 1 thing that it can't hold".to_owned(),
-            count => format!("ZooKeeper has everything but {count} things that it can't hold"),
-        }
-    }
-
-    /// The state to print: the driver's, or FINALIZED if nothing is left to do after the finalization.
-    pub fn state(&self) -> &str {
-        let is_over = self.zookeeper_may_go && self.process.is_some();
-        if is_over { "FINALIZED" } else { &self.driver_state }
-    }
-
     /// Adds what ZooKeeper can't hold.
     #[must_use]
     pub(crate) fn lacking(mut self, lost: &[Unrepresentable]) -> Self {
@@ -394,144 +344,6 @@ impl StatusReport {
         });
         self.held_back = told.collect();
         self
-    }
-
-    /// Whether every part of the reason is also listed with its broker.
-    fn is_told_of_brokers(&self, reason: &str) -> bool {
-        let of_brokers = self
-            .unready
-            .iter()
-            .flat_map(|broker| broker.reasons.iter().map(|reason| format!("broker {} {reason}", broker.id)));
-        let rest = of_brokers.fold(reason.to_owned(), |rest, told| rest.replace(&told, ""));
-        rest.chars().all(|character| matches!(character, ';' | ' '))
-    }
-
-    /// The report as lines for a terminal.
-    pub fn lines(&self, now_ms: i64) -> Vec<String> {
-        let mut lines = vec![format!("{} (log: {})", self.state(), self.migration_state)];
-        if let Some(since) = self.since_ms {
-            lines.push(format!("  for {}", duration_text(now_ms - since)));
-        }
-        if let Some(reason) = &self.reason {
-            let reason = if self.is_told_of_brokers(reason) { "the brokers, see below" } else { reason };
-            lines.extend(crate::failure::labelled_lines("  why: ", reason));
-        }
-        if self.attempt > 1 {
-            lines.push(format!("  {} attempts so far", self.attempt));
-        }
-        if let (Some(waiting), true) = (self.waiting_ms, self.reason.is_some()) {
-            let next = match self.next_attempt_ms {
-                Some(ms) => format!("next attempt in {}", duration_text(ms)),
-                None => "no retry is planned".to_owned(),
-            };
-            lines.push(format!("  has been waiting for {}; {next}", duration_text(waiting)));
-        }
-        lines.extend(self.warnings.iter().flat_map(|warning| crate::failure::labelled_lines("  WARNING: ", warning)));
-        if let Some(ms) = self.finalized_in_ms {
-            lines.push(format!("  the migration will be finalized in {}, which can't be undone", duration_text(ms)));
-        }
-        if self.zookeeper_may_go {
-            lines.push("the migration is finalized: ZooKeeper is no longer written to and can be shut down".to_owned());
-        }
-        lines.extend(self.modes.line());
-        lines.push(format!("cluster {}, node {}, {}", self.cluster_id, self.node_id, self.data_dir));
-        if let Some(zookeeper) = &self.zookeeper {
-            lines.push(format!("ZooKeeper {zookeeper}"));
-        }
-        lines.push(format!(
-            "log ends at offset {}, epoch {}; {}, {}",
-            self.log_end_offset,
-            self.log_epoch,
-            counted(self.topics, "topic"),
-            counted(self.partitions, "partition")
-        ));
-        lines.extend(self.quorum.iter().flat_map(QuorumReport::lines));
-        if let Some(claim) = &self.claim {
-            lines.push(format!("holds ZooKeeper's controller role, with epoch {}", claim.zk_epoch));
-        }
-        if let Some(lag) = self.lag_records {
-            lines.push(match lag {
-                0 => self.zookeeper_has(),
-                lag => match self.lag_ms {
-                    Some(ms @ ..1000) => format!("ZooKeeper is {lag} records behind, the first of them {ms} ms old"),
-                    Some(ms) => {
-                        format!("ZooKeeper is {lag} records behind, the first of them {} old", duration_text(ms))
-                    }
-                    None => format!("ZooKeeper is {lag} records behind"),
-                },
-            });
-        }
-        if let Some(closed) = self.gate.as_ref().and_then(|gate| gate.closed_ms) {
-            let closed = duration_text(i64::try_from(closed).unwrap_or(i64::MAX));
-            lines.push(format!("ZooKeeper is too far behind: administrative changes have had to wait for {closed}"));
-        }
-        lines.extend(self.unrepresentable.iter().take(10).map(|what| format!("  ZooKeeper can't hold {what}")));
-        if self.unrepresentable_count > 10 {
-            lines.push("  ... (`status --json` lists more)".to_owned());
-        }
-        for HeldBackReport { path, reason, next } in self.held_back.iter().take(10) {
-            lines.push(format!("HELD BACK in ZooKeeper, where brokers in KRaft mode don't see it: {path}: {reason}"));
-            lines.push(format!("  next: {next}"));
-        }
-        if !self.held_back.is_empty() {
-            lines.push(
-                "  if a config is still listed afterwards, set it to a short value with `kafka-configs`, then delete it"
-                    .to_owned(),
-            );
-        }
-        if self.held_back_count > 10 {
-            lines.push(format!("  ... and {} more (`status --json` lists them)", self.held_back_count - 10));
-        }
-        for IgnoredRequestReport { path, reason, next } in self.ignored_requests.iter().take(10) {
-            lines.push(format!("IGNORED: {path}: {reason}"));
-            lines.push(format!("  next: {next}"));
-        }
-        if self.ignored_requests.len() > 10 {
-            lines.push(format!("  ... and {} more (`status --json` lists them)", self.ignored_requests.len() - 10));
-        }
-        if self.hold_given_up {
-            lines.push("the log no longer reaches back to ZooKeeper's position: a full sync will follow".to_owned());
-        }
-        if self.foreign_writes > 0 {
-            lines.push(format!("ANOTHER CLIENT WRITES TO ZOOKEEPER: noticed {} times", self.foreign_writes));
-        }
-        // Without a process `/brokers/ids` was not read.
-        if self.process.is_some() {
-            lines.push(format!("brokers in /brokers/ids: {}", ids(self.brokers.iter().map(|broker| broker.id))));
-        }
-        lines.extend(self.brokers.iter().filter_map(|broker| {
-            broker
-                .malformed
-                .as_ref()
-                .map(|reason| format!("  broker {} has a malformed registration: {reason}", broker.id))
-        }));
-        lines.extend(self.served.iter().flatten().flat_map(ServedReport::sentences).map(|lack| format!("  {lack}")));
-        for broker in &self.unready {
-            lines.extend(broker.reasons.iter().map(|reason| format!("  broker {} {reason}", broker.id)));
-            lines.extend(broker.warnings.iter().map(|warning| format!("  WARNING: broker {} {warning}", broker.id)));
-        }
-        if !self.unserved_brokers.is_empty() {
-            lines.push(format!(
-                "NO CONTROLLER SERVES BROKERS {}: no leaders are elected for their partitions, and they see changes \
-                 only in ZooKeeper",
-                ids(self.unserved_brokers.iter().copied())
-            ));
-        }
-        lines
-    }
-}
-
-pub(crate) fn ids(ids: impl Iterator<Item = i32>) -> String {
-    let ids: Vec<_> = ids.map(|id| id.to_string()).collect();
-    if ids.is_empty() { "none".to_owned() } else { ids.join(", ") }
-}
-
-fn duration_text(ms: i64) -> String {
-    let seconds = ms.max(0) / 1000;
-    match (seconds / 3600, seconds / 60 % 60, seconds % 60) {
-        (0, 0, seconds) => format!("{seconds} s"),
-        (0, minutes, seconds) => format!("{minutes} min {seconds} s"),
-        (hours, minutes, _) => format!("{hours} h {minutes} min"),
     }
 }
 
@@ -650,32 +462,6 @@ impl VerifyReport {
             }
         }
     }
-
-    /// The report as lines for a terminal.
-    pub fn lines(&self) -> Vec<String> {
-        let mut lines =
-            vec![format!("{:<20} {:>9} {:>9} {:>9} {:>9}", "", "compared", "masked", "ignored", "divergent")];
-        let row = |name: &str, counts: &FamilyReport| {
-            let FamilyReport { compared, masked, ignored, divergent } = counts;
-            format!("{name:<20} {compared:>9} {masked:>9} {ignored:>9} {divergent:>9}")
-        };
-        lines.extend(self.families.iter().map(|(name, counts)| row(name, counts)));
-        lines.push(row("all", &self.total));
-        for difference in &self.differences {
-            lines.push(difference.path.clone());
-            let side = |text: &Option<String>| text.clone().unwrap_or_else(|| "(absent)".to_owned());
-            lines.push(format!("  expected: {}", side(&difference.expected)));
-            lines.push(format!("  found:    {}", side(&difference.found)));
-        }
-        let listed = self.differences.len() as u64;
-        if self.total.divergent > listed && listed > 0 {
-            lines.push(format!("and {} more", self.total.divergent - listed));
-        }
-        lines.extend(self.unknown.iter().map(|path| format!("not recognized, so not compared: {path}")));
-        lines.extend(self.ignored_requests.iter().map(|path| format!("a tool's request that is ignored: {path}")));
-        lines.extend(self.unrepresentable.iter().map(|what| format!("ZooKeeper can't hold {what}")));
-        lines
-    }
 }
 
 /// The peak resident memory of this process, in bytes; `None` where the system doesn't report it.
@@ -698,7 +484,6 @@ fn peak_of(status: &str) -> Option<u64> {
 mod tests {
     use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
     use metadata_core::projection::Difference;
-    use store_zk::import::Remedy;
 
     use super::*;
 
@@ -740,149 +525,9 @@ mod tests {
     }
 
     #[test]
-    fn a_comparison_is_told_with_its_counts() {
-        let lines = verified().lines();
-        assert!(
-            lines.iter().any(|line| line.starts_with("all") && line.contains("15") && line.ends_with('3')),
-            "{lines:?}"
-        );
-        assert!(lines.contains(&"  found:    (absent)".to_owned()));
-        assert!(lines.contains(&"and 2 more".to_owned()));
-        assert!(lines.last().unwrap().ends_with("/brokers/odd"));
-    }
-
-    #[test]
-    fn a_status_names_what_nobody_serves() {
-        let status = StatusReport {
-            modes: BrokerModes::default(),
-            taking_over: false,
-            driver_state: "DUAL_WRITE".into(),
-            migration_state: "MIGRATION".into(),
-            reason: Some("one\ntwo".into()),
-            decision: Some("DUAL_WRITE".into()),
-            warnings: vec!["controller 7 lacks it".into()],
-            waiting_ms: Some(61_000),
-            next_attempt_ms: Some(2_000),
-            finalized_in_ms: Some(59_000),
-            zookeeper_may_go: false,
-            since_ms: Some(0),
-            attempt: 3,
-            cluster_id: "c".into(),
-            node_id: 3000,
-            data_dir: "/d".into(),
-            process: Some(1),
-            zookeeper: Some("zk:1".into()),
-            metadata_version: Some("3.9-IV0".into()),
-            log_end_offset: 10,
-            log_epoch: 1,
-            lag_records: Some(2),
-            lag_ms: Some(5),
-            claim: Some(ClaimReport { zk_epoch: 7, zk_version: 7, kraft_epoch: 1 }),
-            dual_write_records: 0,
-            gate: Some(GateReport {
-                lag_records_max: 1,
-                lag_ms_max: 1,
-                closed_ms: Some(65_000),
-                waiting: 0,
-                waited: 0,
-                timed_out: 0,
-                zookeeper_blocking_kraft_ms: 0,
-            }),
-            unrepresentable: Vec::new(),
-            unrepresentable_count: 0,
-            held_back: Vec::new(),
-            held_back_count: 0,
-            ignored_requests: vec![(&store_zk::ToolRequest::DeleteTopic("orders".into())).into()],
-            foreign_writes: 0,
-            hold_given_up: false,
-            copy: None,
-            sync: None,
-            topics: 1,
-            partitions: 2,
-            brokers: vec![BrokerReport {
-                id: 1,
-                endpoints: BTreeMap::new(),
-                rack: None,
-                malformed: Some("no port".into()),
-            }],
-            served: Some(vec![
-                ServedReport { id: 1, ..ServedReport::default() },
-                ServedReport { id: 3, lacks: vec!["has not asked".into()], ..ServedReport::default() },
-            ]),
-            unready: vec![UnreadyReport {
-                id: 2,
-                registered: Some(7),
-                fenced: Some(true),
-                replicas: 3,
-                reasons: vec!["is not registered".into()],
-                warnings: vec!["has an odd id".into()],
-            }],
-            unserved_brokers: vec![1, 2],
-            controllers: vec![ControllerReport {
-                id: 3000,
-                migration_enabled: Some(true),
-                metadata_versions: None,
-                zookeeper_fingerprint: None,
-            }],
-            quorum: None,
-        };
-        let lines = status.lines(3_725_000);
-        for expected in [
-            "DUAL_WRITE (log: MIGRATION)",
-            "  for 1 h 2 min",
-            "  why: one",
-            "       two",
-            "  has been waiting for 1 min 1 s; next attempt in 2 s",
-            "  WARNING: controller 7 lacks it",
-            "ZooKeeper is too far behind: administrative changes have had to wait for 1 min 5 s",
-            "ZooKeeper is 2 records behind, the first of them 5 ms old",
-            "  broker 1 has a malformed registration: no port",
-            "  broker 3 has not asked",
-            "IGNORED: /admin/delete_topics/orders: a tool that writes to ZooKeeper has asked to delete topic orders",
-            "  broker 2 is not registered",
-            "  WARNING: broker 2 has an odd id",
-        ] {
-            assert!(lines.iter().any(|line| line == expected), "{expected}: {lines:#?}");
-        }
-        for (process, state) in [(Some(1), "FINALIZED (log: POST_MIGRATION)"), (None, "INACTIVE (log: POST_MIGRATION)")]
-        {
-            let (driver_state, migration_state) = ("INACTIVE".to_owned(), "POST_MIGRATION".to_owned());
-            let over =
-                StatusReport { driver_state, migration_state, zookeeper_may_go: true, process, ..status.clone() };
-            assert_eq!(over.lines(0)[0], state);
-        }
-        let waits = StatusReport { reason: Some("broker 2 is not registered".to_owned()), ..status.clone() };
-        assert!(waits.lines(3_725_000).iter().any(|line| line == "  why: the brokers, see below"));
-        assert!(lines.last().unwrap().starts_with("NO CONTROLLER SERVES BROKERS 1, 2:"));
-        let status = StatusReport { lag_records: Some(0), ..status };
-        assert!(status.lines(0).contains(&"ZooKeeper has everything".to_owned()));
+    fn a_status_lists_the_first_hundred_and_counts_all() {
         let lost = |n: i32| Unrepresentable { entity: format!("topic {n}"), reason: "too large".to_owned() };
-        let status = status.lacking(&(0..120).map(lost).collect::<Vec<_>>());
-        let lines = status.lines(0);
-        for expected in [
-            "ZooKeeper has everything but 120 things that it can't hold",
-            "  ZooKeeper can't hold topic 9: too large",
-            "  ... (`status --json` lists more)",
-        ] {
-            assert!(lines.iter().any(|line| line == expected), "{expected}: {lines:#?}");
-        }
-        assert!(!lines.iter().any(|line| line.contains("topic 10")));
+        let status = StatusReport::default().lacking(&(0..120).map(lost).collect::<Vec<_>>());
         assert_eq!((status.unrepresentable.len(), status.unrepresentable_count), (100, 120));
-        let held_back = |number: i32| Problem {
-            path: format!("/config/topics/t{number}"),
-            reason: "`plugin`: too long".to_owned(),
-            remedy: Remedy::Delete,
-        };
-        let status = status.holding_back(&(0..12).map(held_back).collect::<Vec<_>>());
-        let lines = status.lines(0);
-        for expected in [
-            "HELD BACK in ZooKeeper, where brokers in KRaft mode don't see it: /config/topics/t9: `plugin`: too long",
-            "  next: delete it",
-            "  ... and 2 more (`status --json` lists them)",
-        ] {
-            assert!(lines.iter().any(|line| line == expected), "{expected}: {lines:#?}");
-        }
-        let json = serde_json::to_string(&status).unwrap();
-        assert_eq!(serde_json::from_str::<StatusReport>(&json).unwrap(), status);
     }
 }

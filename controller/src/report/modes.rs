@@ -3,8 +3,6 @@
 use metadata_core::image::MetadataImage;
 use serde::{Deserialize, Serialize};
 
-use super::ids;
-
 /// The brokers, by the mode in which they were last started. One that is known only by its replicas is down, and still
 /// to be restarted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,16 +37,6 @@ impl BrokerModes {
     pub fn are_all_back(&self) -> bool {
         !self.in_kraft_mode.is_empty() && self.remaining.is_empty() && self.fenced.is_empty()
     }
-
-    /// For example "1 of 3 brokers in KRaft mode; still to be restarted: 1, 2"; `None` if no broker is registered.
-    pub fn line(&self) -> Option<String> {
-        let (done, all) = (self.in_kraft_mode.len(), self.in_kraft_mode.len() + self.remaining.len());
-        let lists = [("still to be restarted", &self.remaining), ("down or starting", &self.fenced)];
-        let lists = lists.into_iter().filter(|(_, brokers)| !brokers.is_empty());
-        let lists: String =
-            lists.map(|(what, brokers)| format!("; {what}: {}", ids(brokers.iter().copied()))).collect();
-        (all > 0).then(|| format!("{done} of {all} brokers in KRaft mode{lists}"))
-    }
 }
 
 #[cfg(test)]
@@ -81,9 +69,8 @@ mod tests {
                 RegisterBrokerRecord { broker_id: NodeId(id), is_migrating_zk_broker, fenced, ..Default::default() };
             delta.replay(&broker.into()).unwrap();
         }
-        let line = BrokerModes::of(&delta.apply(Position::START, TimestampMs(0))).line();
-        assert_eq!(line.unwrap(), "1 of 3 brokers in KRaft mode; still to be restarted: 2, 10; down or starting: 1");
-        assert_eq!(BrokerModes::of(&MetadataImage::empty()).line(), None);
+        let modes = BrokerModes::of(&delta.apply(Position::START, TimestampMs(0)));
+        assert_eq!(modes, BrokerModes { in_kraft_mode: vec![1], remaining: vec![2, 10], fenced: vec![1] });
         let all_back = |remaining: &[i32], fenced: &[i32]| {
             BrokerModes { in_kraft_mode: vec![1], remaining: remaining.into(), fenced: fenced.into() }.are_all_back()
         };

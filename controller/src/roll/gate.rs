@@ -7,6 +7,8 @@
 //! | run | every other broker is back, and every partition can do without them |
 //! | have left `/brokers/ids` | they are down, and their topic ids were compared. Those that the same operator has stopped count towards `at_once` |
 
+use std::time::Duration;
+
 use std::collections::BTreeSet;
 
 use metadata_core::id::NodeId;
@@ -15,6 +17,8 @@ use metadata_core::record::ZkMigrationState;
 use migration::State;
 use tokio::time::Instant;
 
+use super::permits::{Permit, VALID};
+
 use super::downtime::DOWN_AFTER;
 use super::restarts::Retention;
 use super::{BeforeRestart, RollQuestion, RollReport};
@@ -22,9 +26,9 @@ use crate::failure::{Failure, blocking};
 use crate::hand_over::KAFKA_PROPERTIES;
 use crate::process::Controller;
 use crate::quorum::lead;
-use crate::report::ids;
 use crate::report::refusal::reasons_of;
 use crate::takeover::Standing;
+use crate::words::ids;
 
 const RETENTION_UNKNOWN: &str = "it is not known whether a restarted broker still has its messages";
 
@@ -92,26 +96,36 @@ impl Controller {
     }
 
     /// Allows brokers to be restarted now, or to be started if they are down. `by` says who restarts them; an operator
-    /// who asks again for the same brokers keeps the permit.
+    /// who asks again for the same brokers keeps the permit. It is valid for ten minutes, or for `valid_for` if that is less.
     ///
     /// # Errors
     /// This controller does not lead, a rule of this module's table is broken, or another operator is restarting
     /// brokers.
-    pub async fn allow_restart(&self, question: RollQuestion, by: &str) -> Result<(), Failure> {
+    pub async fn allow_restart(
+        &self,
+        question: RollQuestion,
+        by: &str,
+        valid_for: Option<Duration>,
+    ) -> Result<(), Failure> {
+        let ask = || Permit {
+            holder: by.to_owned(),
+            since: Instant::now(),
+            valid_for: valid_for.map_or(VALID, |it| it.min(VALID)),
+        };
         let (brokers, at_once): (Vec<i32>, _) = (question.among.iter().copied().collect(), question.at_once);
-        if self.permits.renew(&brokers, by, Instant::now()) {
+        if self.permits.renew(&brokers, &ask()) {
             return Ok(());
         }
         let roll = self.roll(&RollQuestion { at_once: brokers.len(), ..question }).await?;
         roll.check_permit(&brokers, at_once, by)?;
         let are_down = brokers.iter().all(|id| roll.down.contains(id));
-        self.permits.give(&brokers, by, are_down, Instant::now(), |id| roll.in_kraft_mode.contains(&id))
+        self.permits.give(&brokers, &ask(), are_down, |id| roll.in_kraft_mode.contains(&id))
     }
 }
 
 fn never_compared(id: i32) -> String {
     format!(
-        "`go` left broker {id} out, and its topic ids were never compared with the log's, or differ; in KRaft mode \
+        "the takeover left broker {id} out, and its topic ids were never compared with the log's, or differ; in KRaft mode \
          it would set aside every replica with another id"
     )
 }
@@ -124,9 +138,9 @@ impl Retention {
         let failure = match RollReport::default().retaining(self).check_nothing_lost() {
             Err(failure) => failure,
             Ok(()) if pending.is_empty() || despite_brokers => return None,
-            Ok(()) => Failure::blocked(RETENTION_UNKNOWN).whys(pending).next(
-                "`zk2kraft step wait --broker ID` returns once it has; to go on without, run `next --despite-loss`",
-            ),
+            Ok(()) => Failure::blocked(RETENTION_UNKNOWN)
+                .whys(pending)
+                .next("`zk2kraft step wait --broker ID` returns once it has; to go on without, add --despite-loss"),
         };
         Some(format!("{}: {}\n{}", failure.what(), failure.reasons().join("; "), failure.steps().join("\n")))
     }
@@ -159,13 +173,13 @@ impl RollReport {
                     )
                 }))
                 .next("check with kafka-get-offsets that these partitions are not empty, or shorter than before")
-                .next("then run `next` or `roll` with --despite-loss"));
+                .next("then run `migrate`, `step roll` or `step next` with --despite-loss"));
         }
         Err(Failure::blocked("a restarted broker has lost messages")
             .whys(self.lost.iter().cloned())
             .next("restart no other broker before you know why: check its log.dirs, and that its disks are mounted")
             .next("if the old directories still exist, stop the broker, put them back, and start it")
-            .next("to accept the loss, run `next` or `roll` with --despite-loss"))
+            .next("to accept the loss, run `migrate`, `step roll` or `step next` with --despite-loss"))
     }
 
     /// Checks that the topic ids of these brokers were compared.

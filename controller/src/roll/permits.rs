@@ -9,49 +9,64 @@ use tokio::time::Instant;
 
 use crate::failure::Failure;
 
-/// How long a permit is valid. An operator who needs longer asks again.
-const VALID: Duration = Duration::from_secs(600);
+/// How long a permit is valid, unless its holder asks for less. An operator who needs longer asks again.
+pub(super) const VALID: Duration = Duration::from_secs(600);
 
 /// The refusal of a restart while other operators have a permit. Each reason names one of them, and the broker.
 pub fn another_restart(reasons: Vec<String>) -> Failure {
     Failure::blocked("another broker is being restarted").whys(reasons).next(format!(
-        "`wait` returns when it is back. If it is not restarted after all, ask again {} minutes after it was allowed",
+        "`step wait` returns when it is back. If it is not restarted after all, its permit expires within {} minutes",
         VALID.as_secs() / 60
     ))
 }
 
-/// The permits of an active controller: brokers, since when they may be restarted, and by whom.
+/// The permit to restart one broker.
+#[derive(Debug, Clone)]
+pub(crate) struct Permit {
+    pub(crate) holder: String,
+    /// When it was given or renewed.
+    pub(crate) since: Instant,
+    pub(crate) valid_for: Duration,
+}
+
+impl Permit {
+    fn is_valid(&self, now: Instant) -> bool {
+        now - self.since < self.valid_for
+    }
+}
+
+/// The permits of an active controller, by broker.
 #[derive(Debug, Default)]
-pub(crate) struct Permits(Mutex<BTreeMap<i32, (Instant, String)>>);
+pub(crate) struct Permits(Mutex<BTreeMap<i32, Permit>>);
 
 impl Permits {
-    fn held(&self) -> MutexGuard<'_, BTreeMap<i32, (Instant, String)>> {
+    fn held(&self) -> MutexGuard<'_, BTreeMap<i32, Permit>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn valid(&self, now: Instant, is_back: impl Fn(i32) -> bool) -> MutexGuard<'_, BTreeMap<i32, (Instant, String)>> {
+    fn valid(&self, now: Instant, is_back: impl Fn(i32) -> bool) -> MutexGuard<'_, BTreeMap<i32, Permit>> {
         let mut held = self.held();
-        held.retain(|id, (since, _)| now - *since < VALID && !is_back(*id));
+        held.retain(|id, permit| permit.is_valid(now) && !is_back(*id));
         held
     }
 
     /// The brokers that operators may restart now, each with its operator. `is_back` is as in [`Self::give`].
     pub(crate) fn holders(&self, now: Instant, is_back: impl Fn(i32) -> bool) -> BTreeMap<i32, String> {
-        self.valid(now, is_back).iter().map(|(id, (_, holder))| (*id, holder.clone())).collect()
+        self.valid(now, is_back).iter().map(|(id, permit)| (*id, permit.holder.clone())).collect()
     }
 
-    /// Renews the permits that `by` has for these brokers; false if one of them is missing.
-    pub(crate) fn renew(&self, brokers: &[i32], by: &str, now: Instant) -> bool {
+    /// Renews the permits that the holder of `asked` has for these brokers; false if one of them is missing.
+    pub(crate) fn renew(&self, brokers: &[i32], asked: &Permit) -> bool {
         let mut held = self.held();
-        let has = |id: &i32| held.get(id).is_some_and(|(since, holder)| holder == by && now - *since < VALID);
+        let has = |id: &i32| held.get(id).is_some_and(|it| it.holder == asked.holder && it.is_valid(asked.since));
         let all = !brokers.is_empty() && brokers.iter().all(has);
         if all {
-            held.extend(brokers.iter().map(|id| (*id, (now, by.to_owned()))));
+            held.extend(brokers.iter().map(|id| (*id, asked.clone())));
         }
         all
     }
 
-    /// Lets `by` restart these brokers, unless another restart was allowed and is not over. Brokers that `are_down` may be
+    /// Lets the holder of `asked` restart these brokers, unless another restart was allowed and is not over. Brokers that `are_down` may be
     /// started beside any other restart. `is_back` tells whether a broker was started in KRaft mode.
     ///
     /// # Errors
@@ -59,21 +74,22 @@ impl Permits {
     pub(crate) fn give(
         &self,
         brokers: &[i32],
-        by: &str,
+        asked: &Permit,
         are_down: bool,
-        now: Instant,
         is_back: impl Fn(i32) -> bool,
     ) -> Result<(), Failure> {
-        let mut held = self.valid(now, is_back);
-        let others = held.iter().filter(|(id, (_, holder))| match brokers.contains(id) {
-            true => holder != by,
+        let mut held = self.valid(asked.since, is_back);
+        let others = held.iter().filter(|(id, it)| match brokers.contains(id) {
+            true => it.holder != asked.holder,
             false => !are_down,
         });
         let reasons: Vec<_> = others
-            .map(|(id, (since, holder))| format!("{holder} restarts broker {id}, since {} s", (now - *since).as_secs()))
+            .map(|(id, it)| {
+                format!("{} restarts broker {id}, since {} s", it.holder, (asked.since - it.since).as_secs())
+            })
             .collect();
         if reasons.is_empty() {
-            held.extend(brokers.iter().map(|id| (*id, (now, by.to_owned()))));
+            held.extend(brokers.iter().map(|id| (*id, asked.clone())));
             return Ok(());
         }
         Err(another_restart(reasons))
@@ -81,7 +97,7 @@ impl Permits {
 
     /// Forgets what `by` was allowed to do.
     pub(crate) fn take_back(&self, by: &str) {
-        self.held().retain(|_, (_, holder)| holder != by);
+        self.held().retain(|_, permit| permit.holder != by);
     }
 }
 
@@ -90,6 +106,18 @@ mod tests {
     use super::*;
 
     const MINUTE: Duration = Duration::from_secs(60);
+
+    fn ask(holder: &str, since: Instant) -> Permit {
+        Permit { holder: holder.to_owned(), since, valid_for: VALID }
+    }
+
+    #[test]
+    fn a_short_permit_of_a_process_that_was_killed_is_soon_free() {
+        let (began, permits) = (Instant::now(), Permits::default());
+        permits.give(&[2], &Permit { valid_for: MINUTE, ..ask("one@ops", began) }, false, |_| false).unwrap();
+        let give = |seconds| permits.give(&[2], &ask("two@ops", began + Duration::from_secs(seconds)), true, |_| false);
+        assert_eq!([59, 60].map(|seconds| give(seconds).is_ok()), [false, true]);
+    }
 
     #[test]
     fn one_restart_at_a_time_is_allowed() {
@@ -113,7 +141,7 @@ mod tests {
         ];
         let permits = Permits::default();
         for (minute, by, brokers, are_down, back, allowed) in rows {
-            let given = permits.give(brokers, by, are_down, began + MINUTE * minute, |id| back.contains(&id));
+            let given = permits.give(brokers, &ask(by, began + MINUTE * minute), are_down, |id| back.contains(&id));
             assert_eq!(given.is_ok(), allowed, "minute {minute}, {by}, {brokers:?}: {given:?}");
         }
     }
@@ -121,14 +149,14 @@ mod tests {
     #[test]
     fn a_permit_is_kept_by_asking_again_and_can_be_returned() {
         let (began, permits) = (Instant::now(), Permits::default());
-        let give = |by, minute| permits.give(&[2], by, false, began + MINUTE * minute, |_| false).is_ok();
-        assert!(!permits.renew(&[2], "one@ops", began), "there is none");
-        assert!(give("one@ops", 0) && permits.renew(&[2], "one@ops", began + MINUTE * 9));
-        assert!(!permits.renew(&[2], "two@ops", began) && !permits.renew(&[2, 3], "one@ops", began));
+        let give = |by, minute| permits.give(&[2], &ask(by, began + MINUTE * minute), false, |_| false).is_ok();
+        assert!(!permits.renew(&[2], &ask("one@ops", began)), "there is none");
+        assert!(give("one@ops", 0) && permits.renew(&[2], &ask("one@ops", began + MINUTE * 9)));
+        assert!(!permits.renew(&[2], &ask("two@ops", began)) && !permits.renew(&[2, 3], &ask("one@ops", began)));
         assert!(!give("two@ops", 18), "it was renewed");
         assert_eq!(permits.holders(began + MINUTE * 18, |_| false), [(2, "one@ops".to_owned())].into());
         permits.take_back("one@ops");
         assert!(give("two@ops", 18));
-        assert!(!permits.renew(&[2], "two@ops", began + MINUTE * 28), "it has expired");
+        assert!(!permits.renew(&[2], &ask("two@ops", began + MINUTE * 28)), "it has expired");
     }
 }

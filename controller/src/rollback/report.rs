@@ -1,11 +1,10 @@
-//! What a rollback will do or has done, for terminals and for `--json`.
+//! What a rollback will do or has done.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use metadata_core::give_back::{GiveBackPlan, GiveBackStage, Governance};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
-use metadata_core::shell_command;
 use migration::rollback::RolledBack;
 use serde::{Deserialize, Serialize};
 
@@ -187,85 +186,6 @@ impl RollbackReport {
             ..Self::default()
         };
         report.with_brokers(&now.brokers, &BTreeMap::new())
-    }
-
-    /// The report as lines for a terminal.
-    pub fn lines(&self) -> Vec<String> {
-        let mut lines = vec![format!("{} (log: {}): {}", self.stage, self.migration_state, self.meaning())];
-        for (number, step) in self.steps.iter().enumerate() {
-            lines.push(format!("{}. {}", number + 1, step.step));
-            lines.push(format!("     before: {}", step.before));
-            lines.push(format!("     after:  {}", step.after));
-        }
-        if self.versions_above + self.versions_below > 0 {
-            lines.push(format!(
-                "{} of {} partitions have a znode version above their partition epoch, {} below it:",
-                self.versions_above, self.partition_states, self.versions_below
-            ));
-            lines.extend(self.restart.iter().map(|partition| format!("  {partition}")));
-            let named = self.restart.len() as u64;
-            let all = self.versions_above + self.versions_below;
-            if all > named {
-                lines.push(format!("  and {} more", all - named));
-            }
-        }
-        if !self.marked_for_deletion.is_empty() {
-            lines.push(format!(
-                "the brokers' controller will delete these topics, because a tool has marked them in \
-                 /admin/delete_topics: {}; to keep a topic, delete its mark",
-                self.marked_for_deletion.join(", ")
-            ));
-        }
-        if !self.in_kraft_mode.is_empty() {
-            lines.push(format!(
-                "refused for now: brokers {} run in KRaft mode; restart them in ZooKeeper mode first, with the release and the file that they had before",
-                list(&self.in_kraft_mode)
-            ));
-        }
-        if !self.unseen_restarts.is_empty() {
-            lines.push(format!(
-                "refused for now: no controller is known to have seen the restart of brokers {}; kill each one whose machine was down, and start it only after the rollback",
-                list(&self.unseen_restarts)
-            ));
-        }
-        let absent: Vec<i32> = self.absent.iter().copied().filter(|id| !self.in_kraft_mode.contains(id)).collect();
-        if !absent.is_empty() {
-            lines.push(format!(
-                "brokers {} have replicas but are not running; start them only in ZooKeeper mode",
-                list(&absent)
-            ));
-        }
-        if let (Some(id), Some(seconds)) = (self.elected, self.election_seconds) {
-            lines.push(format!("broker {id} is the controller, seen after {seconds:.3} s"));
-        }
-        lines.extend(self.migrating_anew.map(|id| format!("KRaft controller {id} of another log is active now")));
-        if !self.repaired_topics.is_empty() {
-            lines.push(format!(
-                "brokers created {} topics meanwhile with replicas on a controller; those replicas are on brokers now",
-                self.repaired_topics.len()
-            ));
-        }
-        lines.extend(self.leftover_topics.iter().map(|topic| {
-            let command = shell_command!("kafka-topics.sh --bootstrap-server BROKER --delete --topic {}", topic);
-            format!(
-                "if the empty topic {topic}, which the controllers created to test a broker, is still there, delete it: \
-                 {command}"
-            )
-        }));
-        lines.extend(self.troubles.iter().map(|trouble| format!("  {trouble}")));
-        lines
-    }
-
-    fn meaning(&self) -> &'static str {
-        match self.stage.as_str() {
-            "NOTHING_TAKEN" => "this log never took over anything",
-            "ROLE_HELD" => "the controller role is taken, but nothing is copied",
-            "MIGRATING" => "the metadata is copied, and dual-write keeps ZooKeeper up to date",
-            "CONTROLLER_LEFT" => "the marker is gone, but our registration is still there",
-            "MARKER_LEFT" => "the role is no longer ours, but our marker is still there",
-            "EPOCH_TOO_LOW" => "nothing of ours is there, but the next controller could not change every partition",
-            _ => "ZooKeeper no longer holds anything of this log",
-        }
     }
 }
 

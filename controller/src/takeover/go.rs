@@ -131,7 +131,7 @@ impl Controller {
         }
         let state = self.log.image().zk_migration_state();
         if !self.is_proved() || matches!(state, ZkMigrationState::Migration | ZkMigrationState::PostMigration) {
-            return Err(Failure::blocked("there is nothing to check: `go` has already been run")
+            return Err(Failure::blocked("there is nothing to check: `step go` has already been run")
                 .next("`zk2kraft status` shows how far the migration is"));
         }
         let refused = |reasons: Vec<String>| {
@@ -247,7 +247,7 @@ fn stopped() -> Failure {
 fn judged(verdict: Verdict, is_trial: bool, report: GoReport, status: &Status) -> Result<GoReport, Failure> {
     match verdict {
         Verdict::Proved if is_trial => Err(Failure::blocked("the brokers did not get their own controller back")
-            .why("another `go`, without --trial, has taken them over for good")
+            .why("another `step go`, without --trial, has taken them over for good")
             .next("keep the controllers running; `zk2kraft rollback` gives the brokers their own controller back")),
         Verdict::Proved => Ok(report),
         Verdict::NotTakenOver { why } => Err(advising(

@@ -5,7 +5,7 @@ use crate::failure::Failure;
 /// Refuses `go` if the controllers have no relay, because nothing waits for it then, and brokers
 /// that the controllers don't serve would be reported as taken over. `serves`: whether they serve any.
 pub(crate) fn not_taken_over_by_go(serves: bool) -> Failure {
-    let refused = Failure::blocked("`go` can't take over any broker here")
+    let refused = Failure::blocked("`step go` can't take over any broker here")
         .why("the controllers' file has no key zk2kraft.relay.*");
     if serves {
         refused
@@ -13,7 +13,7 @@ pub(crate) fn not_taken_over_by_go(serves: bool) -> Failure {
             .next("`status` shows what the migration waits for")
     } else {
         refused.why("they serve no broker").next(
-            "run `zk2kraft rollback`, then start the controllers with zk2kraft.relay.* and new data directories, and run `go` again",
+            "run `zk2kraft rollback`, then start the controllers with zk2kraft.relay.* and new data directories, and run `step go` again",
         )
     }
 }

@@ -120,7 +120,7 @@ impl<'a> Machines<'a> {
         let named = ["init", "--broker", "127.0.0.1", "--controllers", &HOSTS.join(","), "--kafka", &release];
         self.require(brokers, &[&named[..], &["--reach", "env HOST={host}", "--broker-config", &file]].concat())
             .await?;
-        self.edit_file("first_port = 19090", &format!("first_port = {}", port()?))?;
+        self.edit_file("first_port = 9090", &format!("first_port = {}", port()?))?;
         for (usual, name) in [
             ("/etc/kafka-controller", "etc"),
             ("/var/lib/kafka-controller", "data"),
@@ -137,6 +137,9 @@ impl<'a> Machines<'a> {
     pub(crate) fn edit_file(&self, old: &str, new: &str) -> Result<String, Failure> {
         let path = self.run.folder.join("zk2kraft.toml");
         let text = fs::read_to_string(&path).map_err(Failure::unwritten(&path))?;
+        if !text.contains(old) {
+            return Err(Failure::failed(format!("zk2kraft.toml does not have {old:?}")));
+        }
         fs::write(&path, text.replace(old, new)).map_err(Failure::unwritten(&path)).map(|()| text)
     }
 
@@ -162,6 +165,12 @@ impl<'a> Machines<'a> {
     /// Whether any of our controllers runs.
     pub(crate) fn has_our_controller(&mut self) -> bool {
         self.ours.values_mut().any(|it| !it.has_ended())
+    }
+
+    /// Kills one of our controllers, or else Kafka's of that id.
+    pub(crate) fn kill_controller(&mut self, id: usize) {
+        self.ours.remove(&id);
+        self.kafkas.remove(&id);
     }
 
     /// The commands that wait: the name, the server's id, and the file of each.
@@ -220,7 +229,8 @@ impl<'a> Machines<'a> {
         };
         if is_shown {
             let words = arguments.iter().map(|it| if it.contains(' ') { format!(" '{it}'") } else { format!(" {it}") });
-            shell.say(format_args!("\n$ zk2kraft{}", words.collect::<String>()));
+            shell.say("");
+            shell.say(format_args!("$ zk2kraft{}", words.collect::<String>()));
         }
         while !verb.has_ended() && Instant::now() < deadline {
             show(&mut verb);

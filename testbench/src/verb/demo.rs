@@ -14,6 +14,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use store_zk::client::config::{PasswordEncoderSettings, ZkSettings};
 use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs};
 use zk2kraft::follow::{Followed, Until, follow, manifest};
+use zk2kraft::wording::describe_comparison;
 
 use self::story::{StoryReport, tell};
 use super::seed::write_seed;
@@ -253,7 +254,7 @@ fn conclude(told: StoryReport, seeded: &Manifest, kept: Option<PathBuf>, shell: 
     ];
     let divergent = told.verified.total.divergent;
     if divergent > 0 || !told.miscounted.is_empty() {
-        for line in told.verified.lines() {
+        for line in describe_comparison(&told.verified) {
             shell.say(line);
         }
         let mut failure = Failure::divergent("the two sides differ").whys(told.miscounted.clone());

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use controller::StatusReport;
+
+use crate::wording::name_state;
 use metadata_core::id::NodeId;
 
 /// The state of a controller.
@@ -22,7 +24,7 @@ impl MemberView {
         match self {
             Self::Answers(status) => {
                 let reason = status.reason.as_ref().map(|reason| format!(" ({})", reason.replace('\n', " ")));
-                format!("{}{}", status.state(), reason.unwrap_or_default())
+                format!("{}{}", name_state(status), reason.unwrap_or_default())
             }
             Self::Silent(why) => why.clone(),
             Self::Absent => "does not run".to_owned(),

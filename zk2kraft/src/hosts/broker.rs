@@ -13,7 +13,7 @@ use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use store_kraft::log::BrokerDir;
 
-use super::broker_service::{DROP_IN, make_drop_in};
+use super::broker_service::{DROP_IN, find_overridden_keys, make_drop_in};
 use super::inspection::{add_report, ask_kafka, describe_failure, try_ports};
 use super::log_listing::read_log_directory;
 use crate::machine::{Machine, Script, ScriptOutput, encode};
@@ -80,7 +80,7 @@ impl<'a> BrokerHost<'a> {
         if !output.has("unit") {
             return Err(refusal(format!("its machine has no service {service}")));
         }
-        if self.found.process.is_some() && !output.text("cgroup").contains(&format!("/{service}")) {
+        if output.has("cgroup") && !output.text("cgroup").contains(&format!("/{service}")) {
             return Err(refusal(format!("it was not started by the service {service}")));
         }
         make_drop_in(&output.text("unit"), &self.file.brokers.release)
@@ -210,9 +210,12 @@ impl<'a> BrokerHost<'a> {
     fn judge_command_line(&self, new: &Properties, is_4: bool) -> Vec<MachineFault> {
         let Some(process) = &self.found.process else { return Vec::new() };
         let overridden = process.overrides.iter().filter(|(key, value)| new.get(key) != Some(value.as_str()));
+        // The service may have been changed since the broker was started.
+        let added = find_overridden_keys(&self.drop_in).filter(|key| process.overrides.iter().all(|(it, _)| it != key));
         let option =
             allowed_urls_option(new).filter(|_| is_4 && !self.has_allowed_urls).map(MachineFault::MissingOption);
-        overridden.map(|(key, _)| MachineFault::Overridden(key.clone())).chain(option).collect()
+        let keys = overridden.map(|(key, _)| key.as_str()).chain(added);
+        keys.map(|key| MachineFault::Overridden(key.to_owned())).chain(option).collect()
     }
 
     /// A file without an id shows nothing of whose it is, and a false registration may name any machine.
@@ -238,6 +241,23 @@ impl<'a> BrokerHost<'a> {
                 .while_doing(format!("broker {} was not restarted", self.id))
                 .next("fix that, then run the same command again: it goes on with this broker")
         })
+    }
+
+    /// # Errors
+    /// systemd shows that the broker has ended since its restart. A machine that can't be asked is no error, because the broker may run.
+    pub(crate) async fn check_still_runs(&self) -> Result<(), Failure> {
+        match self.found.machine.run(&self.script().then(shell_command!("read_failure"))).await {
+            Ok(output) if output.has("journal") => {
+                Err(Failure::failed(format!("broker {} has ended after its restart, on {}", self.id, self.host()))
+                    .why(output.text("journal"))
+                    .next(format!(
+                        "fix that, in {} if it is about a setting, then run the same command again",
+                        self.place()
+                    ))
+                    .next("or go back with `zk2kraft rollback`"))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Restarts the broker with the file and the release that it had before, and without its copy of the metadata log.

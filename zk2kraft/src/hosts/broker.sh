@@ -3,8 +3,16 @@
 
 read_service() {
     if [ -n "$service" ] && systemctl cat "$service" >/dev/null 2>&1; then systemctl cat "$service" | emit unit; fi
-    if [ -n "$pid" ]; then emit_file cgroup "/proc/$pid/cgroup"; fi
+    # A process that is ending has lost its command line, and perhaps its group.
+    if [ -n "$pid" ] && group=$(cat "/proc/$pid/cgroup" 2>/dev/null) && grep -q . "/proc/$pid/cmdline" 2>/dev/null; then
+        echo "$group" | emit cgroup
+    fi
     emit_file kept "$(readlink -f "$config").zookeeper"
+}
+
+read_failure() {
+    [ -n "$service" ] && has_failed "$service" || return 0
+    journalctl --unit "$service" --lines 15 --output cat --no-pager | emit journal
 }
 
 # The next start may use another Java than the process that runs.

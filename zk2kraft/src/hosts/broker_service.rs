@@ -52,9 +52,25 @@ pub(super) fn make_drop_in(unit: &str, release: &str) -> Option<String> {
     ))
 }
 
+/// The keys of the settings on the command line in a drop-in.
+pub(super) fn find_overridden_keys(drop_in: &str) -> impl Iterator<Item = &str> {
+    let settings = drop_in
+        .split("--override")
+        .skip(1)
+        .map(|rest| rest.trim_start_matches([' ', '\t', '\n', '\\', '=', '"', '\'']));
+    settings.filter_map(|setting| setting.split(['=', ' ', '\n']).next())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_settings_on_a_command_line_are_found() {
+        let line =
+            "ExecStart=start file --override broker.id=1 --override=a=b \\\n --override \\\n 'super.users=User:A B'\n";
+        assert_eq!(find_overridden_keys(line).collect::<Vec<_>>(), ["broker.id", "a", "super.users"]);
+    }
 
     #[test]
     fn only_the_start_script_changes_and_the_logs_stay_where_they_are() {

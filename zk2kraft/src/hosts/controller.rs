@@ -16,6 +16,7 @@ use metadata_core::shell_command;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use store_kraft::log::FoundQuorumState;
+use tokio::time::timeout;
 
 use super::inspection::{add_report, ask_kafka, describe_failure, read_release, try_ports};
 use super::units::{controller_unit, kafka_service, kafka_unit};
@@ -26,6 +27,9 @@ use crate::setup::{FILE_NAME, MigrationFile, Placeholders, Port};
 
 const FUNCTIONS: &str = include_str!("controller.sh");
 const UNITS: &str = "/etc/systemd/system";
+
+/// How long the commands may take that stop our controller and launch Kafka's.
+const STARTED_WITHIN: Duration = Duration::from_secs(90);
 
 fn checksum(bytes: &[u8]) -> String {
     Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
@@ -58,6 +62,8 @@ pub(crate) enum DataDirState {
     RolledBack,
     /// Ours has left it, and Kafka's was not started yet.
     HandedOver,
+    /// Kafka's was started on it, and does not run now.
+    KafkaStopped,
     /// Kafka's was started on it, and has not known a leader since.
     KafkaStarted,
     /// Kafka's controllers have taken over.
@@ -78,6 +84,7 @@ impl DataDirState {
             _ if serde_json::from_slice::<Seal>(json("rollback")).is_ok_and(|seal| seal.is_done()) => Self::RolledBack,
             (true, ..) => Self::Ours,
             (false, true, false) => Self::HandedOver,
+            (false, _, true) if !output.has("kafka-runs") => Self::KafkaStopped,
             (false, true, true) if has_led() != Some(true) => Self::KafkaStarted,
             (false, _, true) => Self::Kafkas,
             (false, false, false) => Self::Absent,
@@ -86,7 +93,7 @@ impl DataDirState {
 
     /// Whether our controller has left it to Kafka's.
     pub(crate) fn is_given(self) -> bool {
-        matches!(self, Self::HandedOver | Self::KafkaStarted | Self::Kafkas)
+        matches!(self, Self::HandedOver | Self::KafkaStopped | Self::KafkaStarted | Self::Kafkas)
     }
 }
 
@@ -97,7 +104,7 @@ pub(crate) struct ControllerState {
     pub(crate) has_program: bool,
     /// Whether the files of our controller are still set aside in the data directory.
     pub(crate) has_files_set_aside: bool,
-    /// Whether systemd has given up on our controller.
+    /// Whether systemd has given up on our controller, or starts it in vain.
     pub(crate) has_failed: bool,
     /// The answer of our controller, if it runs.
     pub(crate) status: Option<Box<StatusReport>>,
@@ -278,7 +285,7 @@ impl<'a> ControllerHost<'a> {
         let output = self.machine.run(&script).await?;
         match output.has("listening") {
             false => Err(Failure::failed("a controller could not listen there")
-                .why(output.text("not-listening").split_whitespace().collect::<Vec<_>>().join(" "))
+                .why(output.text("not-listening"))
                 .next(format!("in {FILE_NAME}, choose another controllers.first_port, or name the machine by one of its own addresses"))),
             true => Ok(()),
         }
@@ -355,7 +362,14 @@ impl<'a> ControllerHost<'a> {
     /// happened in time.
     pub(crate) async fn start_kafka(&self, within: Duration) -> Result<bool, Failure> {
         let script = self.script().then(shell_command!("start_kafka {}", (within.as_millis() / 100).to_string()));
-        Ok(self.machine.run_to_end(&script).await?.has("started"))
+        let silent = |_| Failure::failed(format!("{} does not answer", self.host())).next("run the same command again");
+        Ok(timeout(within + STARTED_WITHIN, self.machine.run_to_end(&script)).await.map_err(silent)??.has("started"))
+    }
+
+    /// Starts Kafka's controller with this file, on a directory that is empty. Its leader must be elected by then.
+    pub(crate) async fn start_kafka_without_log(&self, file: &Properties) -> Result<(), Failure> {
+        let call = shell_command!("start_kafka_without_log {} {}", encode(file.text()), self.file.cluster);
+        self.machine.run_to_end(&self.script().then(call)).await.map(drop)
     }
 
     /// Runs a verb there, on the controller's directory, and returns its object. `flags` may name `"$data"` and `"$kafka_file"`.
@@ -394,7 +408,7 @@ impl<'a> ControllerHost<'a> {
     /// The page of `report` for this directory, with this audit log.
     pub(crate) async fn make_report(&self, audit_log: &[u8], name: &str) -> Result<String, Failure> {
         let report = shell_command!(
-            "page=$(decode {} | \"$program\" report --name {} --data-dir \"$data\" --audit-log /dev/stdin --to -); printf %s \"$page\" | emit page",
+            "page=$(decode {} | \"$program\" report --name={} --data-dir \"$data\" --audit-log /dev/stdin --to -); printf %s \"$page\" | emit page",
             encode(audit_log),
             name
         );
@@ -464,7 +478,7 @@ mod on_files {
 
     #[tokio::test]
     async fn a_directory_is_kafkas_only_on_evidence_and_is_then_never_removed() {
-        use DataDirState::{Absent, HandedOver, KafkaStarted, Kafkas, Ours, RolledBack};
+        use DataDirState::{Absent, HandedOver, KafkaStarted, KafkaStopped, Kafkas, Ours, RolledBack};
         let (raft, aside, kafkas) =
             (("3000/raft/x", ""), ("3000/before-hand-over/raft/x", ""), ("etc/controller-3000.properties", ""));
         let led = ("3000/__cluster_metadata-0/quorum-state", LED);
@@ -483,10 +497,20 @@ mod on_files {
             (&[aside, kafkas, led, given_in(since)], KafkaStarted),
             (&[aside, kafkas, led, given_in(before)], Kafkas),
             (&[kafkas, led], Kafkas),
+            (&[kafkas, led], KafkaStopped),
+            (&[aside, kafkas, led, given_in(before)], KafkaStopped),
         ] {
             let root = tempfile::tempdir().unwrap();
             let file = plant(root.path(), files);
             let host = ControllerHost::all(&file).unwrap().remove(0);
+            let (program, config) = match (expected, files.contains(&aside)) {
+                (KafkaStopped, true) => ("editor", file.controllers.kafka_file(host.id)),
+                (KafkaStopped, false) => ("kafka.Kafka", "another".to_owned()),
+                _ => ("kafka.Kafka", file.controllers.kafka_file(host.id)),
+            };
+            let mut process = tokio::process::Command::new("sh");
+            process.args(["-c", "read line", program, &config]);
+            let _process = process.stdin(std::process::Stdio::piped()).kill_on_drop(true).spawn().unwrap();
             assert_eq!(host.read_state().await.unwrap().data_dir, expected, "{files:?}");
             assert_eq!(host.remove_everything(&[]).await.is_err(), expected.is_given(), "{files:?}");
             assert_eq!(root.path().join("3000").exists(), expected.is_given(), "{files:?}");

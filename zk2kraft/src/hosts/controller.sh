@@ -13,7 +13,13 @@ read_state() {
     emit_presence raft-set-aside "$data/before-hand-over/raft"
     emit_presence kafka-file "$kafka_file"
     emit_presence program "$program"
-    if [ -n "$service" ] && systemctl is-failed --quiet "$service" 2>/dev/null; then emit failed </dev/null; fi
+    if [ -n "$service" ] && has_failed "$service"; then emit failed </dev/null; fi
+    if [ -f "$kafka_file" ] && is_kafka_running; then emit kafka-runs </dev/null; fi
+}
+
+# The path is not an argument of grep, which would find itself.
+is_kafka_running() {
+    echo "$kafka_file" | grep -laFf - /proc/[0-9]*/cmdline 2>/dev/null | xargs -r grep -lsa 'kafka\.Kafka\|kafka-server-start' | grep -q .
 }
 
 read_journal() { if [ -n "$service" ]; then journalctl --unit "$1" --lines 12 --output cat --no-pager | emit journal; fi; }
@@ -35,7 +41,7 @@ listen() {
     said=$(mktemp)
     "$copy" tool listen "$@" >"$said" 2>&1 &
     while [ ! -s "$said" ] && kill -0 $! 2>/dev/null; do sleep 0.1; done
-    if grep -q '^listening' "$said"; then emit listening </dev/null; else wait $! || emit not-listening <"$said"; fi
+    if grep -q '^listening' "$said"; then emit listening </dev/null; else wait $! || sed 's/^error: //; s/^ *why://' "$said" | paste -sd : | emit not-listening; fi
     rm -f "$copy" "$said"
 }
 
@@ -80,6 +86,15 @@ start_kafka() {
     emit started </dev/null
 }
 
+# For a controller that has lost its log: Kafka's begins with an empty one, and fetches the leader's. $1 is its encoded file, and $2 the cluster's id.
+start_kafka_without_log() {
+    [ -z "$(ls -A "$data")" ] || fail "$data has no complete log, but is not empty: move it away"
+    run_kafka_tool "$user" kafka-storage.sh "$1" 'format --config' "--cluster-id=$2"
+    [ $status = 0 ] || fail "$said"
+    put "$kafka_file" "$user" 600 "$1"
+    run_command "$start_kafka"
+}
+
 # Reports the object of a verb, whatever its exit code.
 run_verb() { "$program" "$@" --json 2>/dev/null | tail -n 1 | emit object; }
 
@@ -96,7 +111,7 @@ remove_ours_beside_kafka() {
     for path; do grep -qF "$path" "$kafka_file" || rm -f "$path"; done
     rm -rf "$data/before-hand-over" "$data/rolled-back" "$data/kafka.properties"
     remove_service
-    rm -f "$program"
+    rm -f "$program.$id.part" "$program"
 }
 
 remove_everything() {
@@ -109,5 +124,5 @@ remove_everything() {
     rm -rf "$data.removed"
     rm -f "$@"
     rmdir "$(dirname "$data")" "$(dirname "$kafka_file")" 2>/dev/null || true
-    rm -f "$program"
+    rm -f "$program.$id.part" "$program"
 }

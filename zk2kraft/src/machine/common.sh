@@ -68,6 +68,13 @@ run_kafka_tool() {
     echo $status | emit kafka-status
 }
 
+# Whether systemd has given up on the service $1, or starts it in vain again and again.
+has_failed() {
+    systemctl is-failed --quiet "$1" 2>/dev/null && return
+    [ "$(systemctl show "$1" --property SubState 2>/dev/null)" = SubState=auto-restart ] &&
+        [ "$(systemctl show "$1" --property NRestarts | cut -d = -f 2)" -ge 3 ] 2>/dev/null
+}
+
 # Reports those of its arguments, each HOST:PORT, that can't be connected to.
 try_ports() {
     command -v bash >/dev/null && command -v timeout >/dev/null || return 0

@@ -29,6 +29,10 @@ impl Migration<'_> {
     pub(crate) async fn deploy_controllers(&self, survey: &Survey) -> Result<(), Failure> {
         survey.require_all_machines()?;
         let empty: Vec<_> = survey.machines.iter().filter(|it| it.data_dir() == Some(DataDirState::Absent)).collect();
+        if !empty.is_empty() && survey.can_be_undone() == Some(false) {
+            // The others hand over, and Kafka's controller there gets the log from Kafka's leader.
+            return self.start_controllers().await.map(drop);
+        }
         if !empty.is_empty() && (survey.is_in_charge() || !self.is_zookeeper_untouched().await?) {
             return Err(Failure::blocked("a migration of this cluster has begun, and not every controller has its log")
                 .whys(empty.iter().map(|it| format!("{} has none in {}", it.host, self.setup.file.controllers.data_dir(it.id))))
@@ -39,7 +43,9 @@ impl Migration<'_> {
         let find_outdated =
             async |host: &ControllerHost<'_>| host.find_outdated(self.setup.files_for(host.id)?, &program).await;
         let outdated = try_join_all(self.hosts.iter().map(find_outdated)).await?;
-        let changed = self.hosts.iter().zip(&survey.machines).zip(&outdated).filter(|(_, paths)| !paths.is_empty());
+        let changed = self.hosts.iter().zip(&survey.machines).zip(&outdated);
+        let changed = changed
+            .filter(|((_, machine), paths)| !paths.is_empty() || machine.data_dir() == Some(DataDirState::Absent));
         let (mut in_turn, at_once): (Vec<_>, Vec<_>) =
             changed.partition(|((_, machine), _)| survey.is_in_charge() && machine.status().is_some());
         if !in_turn.is_empty() {
@@ -70,8 +76,14 @@ impl Migration<'_> {
         Ok(())
     }
 
-    /// Starts those that don't run, until all follow one leader, or have handed their directories over.
+    /// Starts those that don't run, until all follow one leader, or have handed their directories over. After the finalization one that has
+    /// lost its log is left out.
     pub(super) async fn start_controllers(&self) -> Result<Survey, Failure> {
+        if self.survey().await.can_be_undone() == Some(false) {
+            let has_log = |machine: &SurveyedMachine| machine.data_dir() == Some(DataDirState::Ours);
+            let do_all_run = |survey: &Survey| survey.machines.iter().all(|it| !has_log(it) || it.status().is_some());
+            return self.start_until(has_log, |it| do_all_run(it) && it.leader().is_some() || it.is_any_given()).await;
+        }
         let can_start = |machine: &SurveyedMachine| machine.data_dir().is_some();
         self.start_until(can_start, |survey| survey.is_quorum_complete() || survey.is_any_given()).await
     }

@@ -7,12 +7,13 @@ use futures::future::try_join_all;
 
 use super::Migration;
 use crate::hosts::ControllerHost;
+use crate::wording::describe_modes;
 
 /// What an operator should see before the point of no return.
 pub(crate) fn describe_finalization(checked: &FinalizeChecks) -> Vec<String> {
     let FinalizeChecks { cluster_id, zookeeper, compared, modes, out_of_step } = checked;
     let mut lines = vec![format!("The migration of cluster {cluster_id} can be finalized:")];
-    lines.extend(modes.line().map(|brokers| format!("  {brokers}")));
+    lines.extend(describe_modes(modes).map(|brokers| format!("  {brokers}")));
     lines.push(format!("  {compared} znodes were compared with the log, and none differs"));
     lines.extend(out_of_step.iter().map(|why| format!("  WARNING: {why}")));
     lines.push(format!("Afterwards ZooKeeper at {zookeeper} is no longer written to, and you can't roll back."));

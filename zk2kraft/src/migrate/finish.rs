@@ -44,7 +44,9 @@ impl Migration<'_> {
             self.raise_metadata_version(host, release).await?;
         }
         self.shell.say_with_time(format_args!("metadata.version and the other features are those of Kafka {release}"));
-        if survey.machines.iter().all(|it| it.state.as_ref().is_ok_and(|it| it.has_files_set_aside && it.has_program)) {
+        // Once the removal has begun, the page would lack something.
+        let states = || survey.machines.iter().filter_map(|it| it.state.as_ref().ok());
+        if states().all(|it| it.has_program) && states().any(|it| it.has_files_set_aside) {
             self.setup.folder.write_page(REPORT, &self.make_report(&survey, &self.setup.file.cluster).await?)?;
             self.shell.say_with_time(format_args!("wrote {REPORT}"));
         }
@@ -95,10 +97,12 @@ impl Migration<'_> {
     pub(crate) async fn make_report(&self, survey: &Survey, name: &str) -> Result<String, Failure> {
         let usable =
             self.hosts.iter().zip(&survey.machines).filter(|(_, it)| it.state.as_ref().is_ok_and(|it| it.has_program));
-        let (host, _) = usable.max_by_key(|(_, it)| it.leads()).ok_or_else(|| {
-            Failure::failed("no controller's machine has zk2kraft")
-                .next(format!("`migrate` has written {REPORT} into its folder before it removed it"))
-        })?;
+        let (host, _) = usable
+            .max_by_key(|(_, it)| (it.leads(), it.state.as_ref().is_ok_and(|it| it.has_files_set_aside)))
+            .ok_or_else(|| {
+                Failure::failed("no controller's machine has zk2kraft")
+                    .next(format!("`migrate` has written {REPORT} into its folder before it removed it"))
+            })?;
         host.make_report(&self.read_audit_logs(survey).await?, name).await
     }
 }

@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use controller::HandOverReport;
 use controller::control::Request;
-use controller::failure::Failure;
+use controller::failure::{Exit, Failure};
 use controller::hand_over::KafkaRelease;
 use futures::future::{join_all, try_join_all};
 use metadata_core::shell_command;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::Migration;
 use super::survey::Survey;
-use crate::hosts::{ControllerHost, DataDirState};
+use super::{LOOK_EVERY, Migration};
+use crate::hosts::{ControllerHost, DataDirState, OwnProgram};
 
 /// The controllers may wait 70 s for Prometheus before they hand over.
 const LEFT_WITHIN: Duration = Duration::from_secs(150);
@@ -23,6 +24,10 @@ const FOLLOWED_WITHIN: Duration = Duration::from_secs(20);
 
 /// How long Kafka's controllers may take to read the log, and to elect a leader.
 const LED_WITHIN_SECONDS: &str = "300";
+
+fn is_ours(state: DataDirState) -> bool {
+    state == DataDirState::Ours
+}
 
 impl Migration<'_> {
     /// The release that all controllers' machines have.
@@ -35,9 +40,15 @@ impl Migration<'_> {
         })
     }
 
-    pub(super) async fn check_hand_over(&self) -> Result<KafkaRelease, Failure> {
+    /// The machines whose directories are in such a state.
+    fn hosts_with(&self, survey: &Survey, is_meant: fn(DataDirState) -> bool) -> Vec<&ControllerHost<'_>> {
+        let meant = self.hosts.iter().zip(&survey.machines).filter(|(_, it)| it.data_dir().is_some_and(is_meant));
+        meant.map(|(host, _)| host).collect()
+    }
+
+    pub(super) async fn check_hand_over(&self, survey: &Survey) -> Result<KafkaRelease, Failure> {
         let release = self.find_release().await?;
-        try_join_all(self.hosts.iter().map(ControllerHost::check_kafka)).await?;
+        try_join_all(self.hosts_with(survey, is_ours).into_iter().map(ControllerHost::check_kafka)).await?;
         let request = Request::HandOver { release, dry_run: true, despite_brokers: false };
         let report: HandOverReport = self.controllers.leader().await?.ask(&request).await?;
         report.notes.iter().for_each(|note| self.shell.say(format_args!("note: {note}")));
@@ -52,7 +63,7 @@ impl Migration<'_> {
         let survey = self.survey().await;
         if !survey.is_any_given() {
             survey.require_all_machines()?;
-            self.hand_log_over(survey.newest_status().map_or(0, |it| it.partitions)).await?;
+            self.hand_log_over(&survey).await?;
         }
         self.start_kafka_everywhere(&self.survey().await).await?;
         let survey = self.survey().await;
@@ -81,25 +92,54 @@ impl Migration<'_> {
                 result["leader"], result["partitions_online"], result["partitions"]
             ));
         }
+        self.replace_lost_logs(results.first().and_then(|it| it["partitions"].as_u64()).unwrap_or_default()).await
+    }
+
+    /// Starts Kafka's controller on each machine that has lost its log. That is Kafka's own way to replace a disk, and needs a
+    /// majority that has the log.
+    async fn replace_lost_logs(&self, partitions: u64) -> Result<(), Failure> {
+        let survey = self.survey().await;
+        for host in self.hosts_with(&survey, |it| matches!(it, DataDirState::Absent | DataDirState::RolledBack)) {
+            let lack = format!("{} has no log in {}", host.host(), self.setup.file.controllers.data_dir(host.id));
+            if survey.count(|it| it == DataDirState::Kafkas) * 2 <= self.hosts.len() {
+                return Err(Failure::blocked(lack)
+                    .why("no majority of Kafka's controllers has a leader from which it could get one")
+                    .next("if a disk is not mounted, mount it; then run the same command again"));
+            }
+            let lines = [format!("{lack}. If a disk is not mounted there, mount it first.")];
+            self.ask(&lines, "Type yes to have it fetch the log from Kafka's leader:", "it was not started").await?;
+            let (program, files) = (OwnProgram::read()?, self.setup.files_for(host.id)?);
+            let outdated = host.find_outdated(files.clone(), &program).await?;
+            host.stop().await?;
+            host.install(files, &program, &outdated).await?;
+            host.prepare_kafka(partitions).await?;
+            host.start_kafka_without_log(&self.setup.derive_kafka_file(host.id)?).await?;
+            self.shell.say_with_time(format_args!("Kafka's controller {} fetches the log from the others", host.id));
+        }
         Ok(())
     }
 
     /// Each machine waits by itself for its controller to stop, so the cluster gets Kafka's even if this process is killed.
-    async fn hand_log_over(&self, partitions: u64) -> Result<(), Failure> {
-        let release = self.check_hand_over().await?;
-        try_join_all(self.hosts.iter().map(|host| host.prepare_kafka(partitions))).await?;
+    async fn hand_log_over(&self, survey: &Survey) -> Result<(), Failure> {
+        let (release, hosts) = (self.check_hand_over(survey).await?, self.hosts_with(survey, is_ours));
+        let partitions = survey.newest_status().map_or(0, |it| it.partitions);
+        try_join_all(hosts.iter().map(|host| host.prepare_kafka(partitions))).await?;
         self.shell.say_with_time(format_args!(
             "handing over to Kafka {release}; new topics and elections wait until its controllers run"
         ));
-        let mut starts = pin!(join_all(self.hosts.iter().map(|host| host.start_kafka(LEFT_WITHIN))));
+        let mut starts = pin!(join_all(hosts.iter().map(|host| host.start_kafka(LEFT_WITHIN))));
         let request = Request::HandOver { release, dry_run: false, despite_brokers: false };
-        let mut asking = pin!(async { self.controllers.leader().await?.ask::<HandOverReport>(&request).await });
+        let asking = async { self.controllers.leader().await?.ask::<HandOverReport>(&request).await };
+        let silent = |_| Failure::failed("the active controller does not answer").next("run the same command again");
+        let mut asking = pin!(async { timeout(LEFT_WITHIN, asking).await.map_err(silent)? });
         tokio::select! {
             biased;
             _ = &mut starts => asking.await.map(drop),
             answer = &mut asking => {
                 // Those that were left behind need not be waited for. A failure shows again when the next step starts them.
-                drop(tokio::time::timeout(FOLLOWED_WITHIN, starts).await);
+                if timeout(FOLLOWED_WITHIN, starts).await.is_err() {
+                    self.shell.say_with_time("not every machine has started Kafka's controller: looking at them again");
+                }
                 answer.map(drop)
             }
         }
@@ -107,13 +147,7 @@ impl Migration<'_> {
 
     /// The directories that were handed over come first, because one that was left behind may lack the end of the log.
     async fn start_kafka_everywhere(&self, survey: &Survey) -> Result<(), Failure> {
-        let in_state = |is_meant: fn(DataDirState) -> bool| {
-            self.hosts
-                .iter()
-                .zip(&survey.machines)
-                .filter(move |(_, it)| it.data_dir().is_some_and(is_meant))
-                .map(|(host, _)| host)
-        };
+        let in_state = |is_meant| self.hosts_with(survey, is_meant).into_iter();
         let started = join_all(in_state(DataDirState::is_given).map(|host| host.start_kafka(Duration::ZERO))).await;
         let is_majority = 2 * started.len() > self.hosts.len();
         let follow = async |host: &ControllerHost<'_>| {
@@ -128,15 +162,17 @@ impl Migration<'_> {
                     .next("fix that, then run the same command again: the cluster may have no controller until then"));
             }
             host.stop().await?;
-            host.run_verb(shell_command!("step hand-over --left-behind")).await?;
+            let deadline = Instant::now() + LEFT_WITHIN;
+            // It is refused until Kafka's controllers, which may just have been launched, have a leader.
+            while let Err(failure) = host.run_verb(shell_command!("step hand-over --left-behind")).await {
+                if failure.exit() != Exit::Blocked || Instant::now() > deadline {
+                    return Err(failure);
+                }
+                sleep(LOOK_EVERY).await;
+            }
             host.start_kafka(Duration::ZERO).await.map(drop)
         };
-        let followed = join_all(in_state(|it| it == DataDirState::Ours).map(follow)).await;
-        started.into_iter().map(|it| it.map(drop)).chain(followed).collect::<Result<(), _>>()?;
-        match in_state(|it| matches!(it, DataDirState::Absent | DataDirState::RolledBack)).next() {
-            Some(host) => Err(Failure::blocked(format!("{} has no log for Kafka's controller {}", host.host(), host.id))
-                .next("if a disk is not mounted, mount it; if the log is lost, replace that controller as Kafka's documentation says")),
-            None => Ok(()),
-        }
+        let followed = join_all(in_state(is_ours).map(follow)).await;
+        started.into_iter().map(|it| it.map(drop)).chain(followed).collect()
     }
 }

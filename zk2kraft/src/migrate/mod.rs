@@ -166,7 +166,7 @@ impl<'a> Migration<'a> {
             Some(Stage::Finalize) => {
                 self.check_finalization().await.map(|lines| lines.iter().for_each(|line| self.shell.say(line)))
             }
-            Some(Stage::HandOver) if !survey.is_any_given() => self.check_hand_over().await.map(drop),
+            Some(Stage::HandOver) if !survey.is_any_given() => self.check_hand_over(survey).await.map(drop),
             Some(Stage::HandOver | Stage::Finish) | None => Ok(()),
         }
     }

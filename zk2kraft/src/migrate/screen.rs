@@ -61,10 +61,12 @@ fn describe_machines(survey: &Survey) -> String {
             None => " (unknown)",
             Some(_) if machine.leads() => " (leads)",
             Some(_) if machine.status().is_some() => "",
+            Some(DataDirState::Absent) if survey.is_in_charge() || survey.is_any_given() => " (NO LOG)",
             Some(DataDirState::Absent) => " (not installed)",
             Some(DataDirState::Ours) => " (DOWN)",
             Some(DataDirState::RolledBack) => " (rolled back)",
             Some(DataDirState::HandedOver) => " (Kafka is NOT STARTED)",
+            Some(DataDirState::KafkaStopped) => " (Kafka is DOWN)",
             Some(DataDirState::KafkaStarted) => " (Kafka knows no leader)",
             Some(DataDirState::Kafkas) => "",
         };

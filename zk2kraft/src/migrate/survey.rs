@@ -175,13 +175,14 @@ pub(super) mod tests {
 
     /// A machine for each letter. In upper case its controller runs, and `L` leads; with it `change` is applied to their status.
     pub(in crate::migrate) fn survey(letters: &str, change: impl Fn(&mut StatusReport)) -> Survey {
-        use DataDirState::{Absent, HandedOver, KafkaStarted, Kafkas, Ours, RolledBack};
+        use DataDirState::{Absent, HandedOver, KafkaStarted, KafkaStopped, Kafkas, Ours, RolledBack};
         let leader = letters.find('L').map(|at| 3000 + i32::try_from(at).unwrap());
         let machine = |(id, letter): (i32, char)| {
             let data_dir = match letter {
                 '-' | '?' => Absent,
                 'r' => RolledBack,
                 'h' => HandedOver,
+                'd' => KafkaStopped,
                 's' => KafkaStarted,
                 'k' | '.' => Kafkas,
                 _ => Ours,
@@ -237,6 +238,8 @@ pub(super) mod tests {
             ("hoo", waiting, Some(HandOver), Some(false)),
             ("sss", waiting, Some(HandOver), Some(false)),
             ("kkh", waiting, Some(HandOver), Some(false)),
+            ("ddd", waiting, Some(HandOver), Some(false)),
+            ("kk-", waiting, Some(HandOver), Some(false)),
             ("..?", waiting, Some(HandOver), Some(false)),
             ("kks", waiting, Some(Finish), Some(false)),
             ("..k", waiting, Some(Finish), Some(false)),

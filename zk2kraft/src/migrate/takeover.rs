@@ -23,7 +23,7 @@ impl Migration<'_> {
         let examined = CheckArgs::of_setup(self.setup.clone()).await?.examine(self.shell).await?;
         let verdict = Verdict::of(&examined);
         if self.is_large.replace(Some(examined.is_large())).is_none() || verdict.blockers > 0 {
-            verdict.lines.iter().for_each(|line| self.shell.say(line));
+            verdict.lines_without_notes.iter().for_each(|line| self.shell.say(line));
         }
         verdict.refuse_blockers()?;
         self.shell.say_with_time(verdict.summary);

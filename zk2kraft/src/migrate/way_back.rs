@@ -20,6 +20,7 @@ use crate::fleet::Controllers;
 use crate::hosts::{BrokerHost, DataDirState};
 use crate::machine::AT_ONCE;
 use crate::roll::Waits;
+use crate::wording::describe_rollback;
 
 /// How to go back.
 pub(crate) struct WayBack {
@@ -244,7 +245,7 @@ impl Migration<'_> {
             || !report.marked_for_deletion.is_empty()
             || !report.absent.is_empty()
         {
-            report.lines().iter().for_each(|line| self.shell.say(line));
+            describe_rollback(&report).iter().for_each(|line| self.shell.say(line));
         }
         if report.troubles.is_empty() {
             return Ok(());

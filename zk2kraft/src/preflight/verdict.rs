@@ -13,6 +13,8 @@ const SHOWN_MAX: usize = 10;
 pub(crate) struct Verdict {
     /// The findings, each cause once.
     pub(crate) lines: Vec<String>,
+    /// Those about which something has to be done.
+    pub(crate) lines_without_notes: Vec<String>,
     /// The cluster, and how many findings there are.
     pub(crate) summary: String,
     pub(crate) blockers: usize,
@@ -20,7 +22,7 @@ pub(crate) struct Verdict {
 
 impl Verdict {
     pub(crate) fn of(Examined { cluster, findings, .. }: &Examined) -> Self {
-        let (groups, seen, facts) = (grouped(findings), &cluster.summary, &cluster.facts);
+        let (mut groups, seen, facts) = (grouped(findings), &cluster.summary, &cluster.facts);
         let blockers = findings.iter().filter(|finding| finding.severity == Severity::Blocker).count();
         let partitions =
             facts.image.as_ref().map(|image| format!(", {}", counted(image.topics().partition_count(), "partition")));
@@ -37,7 +39,9 @@ impl Verdict {
                 None => by_severity(&groups),
             }
         );
-        Self { lines: shown(&groups), summary, blockers }
+        let lines = shown(&groups);
+        groups.retain(|group| group.code.severity() != Severity::Note);
+        Self { lines, lines_without_notes: shown(&groups), summary, blockers }
     }
 
     /// # Errors

@@ -4,6 +4,7 @@ use controller::{CopyReport, DifferenceReport};
 use serde::Serialize;
 
 use crate::digest::FamilyDigest;
+use crate::wording::describe_copy;
 
 /// A finished act of the rehearsal.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -67,7 +68,7 @@ pub struct RehearsalReport {
 impl RehearsalReport {
     /// The lines for people, without those of the acts.
     pub fn lines(&self) -> Vec<String> {
-        let mut lines = self.copy.lines();
+        let mut lines = describe_copy(&self.copy);
         for DifferenceReport { path, expected, found } in &self.differences {
             let side = |text: &Option<String>| text.clone().unwrap_or_else(|| "(absent)".to_owned());
             lines.push(format!("DIFFERS {path}: {} expected, {} found", side(expected), side(found)));

@@ -97,7 +97,7 @@ impl Target {
             Failure::failed(format!("broker {} was not restarted", self.id))
                 .why(why)
                 .next(format!("find out whether the broker runs, and why this command failed: {command}"))
-                .next("then run the same `roll` again: it goes on with this broker")
+                .next("then run the same `step roll` again: it goes on with this broker")
         };
         let run = async {
             let mut child = detached_shell(&command).stdin(Stdio::piped()).stdout(io::stderr()).spawn()?;

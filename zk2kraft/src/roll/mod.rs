@@ -31,7 +31,7 @@ use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
 use self::command::Target;
-use self::pace::{Pace, in_words};
+use self::pace::Pace;
 use self::step::{Step, next_step};
 pub(crate) use self::waits::Waits;
 use crate::cli::{Interrupt, Shell};
@@ -43,6 +43,7 @@ use crate::restart::checks::not_started;
 use crate::restart::disks::Disks;
 use crate::restart::prepare::{Checks, Prepared, prepare};
 use crate::setup::{MigrationFile, Port};
+use crate::wording::format_duration;
 
 /// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
 /// controller may have to go through many partitions for each.
@@ -51,7 +52,13 @@ const PAUSE_TIMES: u32 = 10;
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// How often a permit to restart brokers is renewed.
-const RENEWED_EVERY: Duration = Duration::from_secs(60);
+const RENEWED_EVERY: Duration = Duration::from_secs(10);
+
+/// How long the permit outlives a process that was killed, if the restart runs on the broker's machine, where a lock keeps a second one out.
+const SHORT_PERMIT: Duration = Duration::from_secs(40);
+
+/// How often a restart command that has not ended is reported.
+const REPORTED_EVERY: Duration = Duration::from_secs(60);
 
 /// How long something may fail that should work at once, such as reading a configuration over a bad connection.
 const RETRIED_FOR: Duration = Duration::from_secs(120);
@@ -204,7 +211,7 @@ impl<'a> Roll<'a> {
     async fn restart_all(&self) -> Result<Rolled, Failure> {
         let (mut rolled, mut pace, mut warned) = (Rolled::default(), Pace::default(), BTreeSet::new());
         let (mut restarted, mut began) = (BTreeSet::new(), Instant::now());
-        let (mut waits, mut renewed) = (Waits::begin(began), began);
+        let (mut waits, mut renewed, mut started) = (Waits::begin(began), began, Vec::new());
         loop {
             let looked = Instant::now();
             let (reasons, within) = match self.look().await {
@@ -220,7 +227,7 @@ impl<'a> Roll<'a> {
                     if !restarted.is_empty() && are_back(&roll, &restarted)? {
                         let ids: Vec<i32> = std::mem::take(&mut restarted).into_iter().collect();
                         pace.add(ids.len(), began.elapsed());
-                        let time = in_words(began.elapsed());
+                        let time = format_duration(began.elapsed());
                         self.shell.say_with_time(format_args!(
                             "{} back after {time}. {}",
                             are(&ids),
@@ -252,6 +259,7 @@ impl<'a> Roll<'a> {
                                 }
                                 self.restart(&ready).await?;
                                 restarted.extend(ids);
+                                started = ready;
                                 waits = Waits::begin(Instant::now());
                                 continue;
                             }
@@ -269,6 +277,7 @@ impl<'a> Roll<'a> {
             if !restarted.is_empty() && renewed.elapsed() >= RENEWED_EVERY {
                 renewed = Instant::now();
                 self.renew(&restarted).await;
+                try_join_all(started.iter().map(Ready::check_still_runs)).await?;
             }
             self.pause((looked.elapsed() * PAUSE_TIMES).clamp(PAUSE, PAUSE_MAX)).await;
         }
@@ -283,7 +292,8 @@ impl<'a> Roll<'a> {
 
     fn permit(&self, ids: &BTreeSet<i32>) -> Request {
         let question = RollQuestion { among: ids.clone(), ..self.order.question.clone() };
-        Request::AllowRestart { question, by: self.by.clone() }
+        let valid_for = matches!(self.access, BrokerAccess::Machines(_)).then_some(SHORT_PERMIT);
+        Request::AllowRestart { question, by: self.by.clone(), valid_for }
     }
 
     /// Keeps the permit. It only keeps other operators from a restart, so the roll goes on if that fails.
@@ -300,7 +310,7 @@ impl<'a> Roll<'a> {
         self.shell.say_with_time(format_args!("{names} being restarted into KRaft mode"));
         let restarts = ready.iter().map(Ready::restart);
         let mut restarts = pin!(join_all(restarts));
-        let (began, mut renewed) = (Instant::now(), Instant::now());
+        let (began, mut renewed, mut reported) = (Instant::now(), Instant::now(), Instant::now());
         let ended = loop {
             tokio::select! {
                 biased;
@@ -311,15 +321,18 @@ impl<'a> Roll<'a> {
                 self.command_runs.set(true);
                 return Err(Failure::blocked(format!(
                     "{names} still being restarted after {}",
-                    in_words(began.elapsed())
+                    format_duration(began.elapsed())
                 ))
                 .why("the command has not ended, and goes on")
                 .next("find out what it waits for; once it has ended, run the same command again to go on"));
             }
             if renewed.elapsed() >= RENEWED_EVERY {
                 renewed = Instant::now();
-                self.shell.say_with_time(format_args!("{names} still being restarted: the command has not ended"));
                 self.renew(&ids).await;
+            }
+            if reported.elapsed() >= REPORTED_EVERY {
+                reported = Instant::now();
+                self.shell.say_with_time(format_args!("{names} still being restarted: the command has not ended"));
             }
         };
         let failures: Vec<Failure> = ended.into_iter().filter_map(Result::err).collect();
@@ -422,6 +435,13 @@ enum Restarter<'a> {
 }
 
 impl Ready<'_> {
+    async fn check_still_runs(&self) -> Result<(), Failure> {
+        match &self.restarter {
+            Restarter::Command(..) => Ok(()),
+            Restarter::Machine(host, _) => host.check_still_runs().await,
+        }
+    }
+
     async fn restart(&self) -> Result<(), Failure> {
         match &self.restarter {
             Restarter::Command(target, command) => target.restart(command, &self.new).await,
@@ -482,7 +502,7 @@ fn progress(roll: &RollReport, pace: Pace) -> String {
     match pace.left(remaining) {
         Some(left) => {
             let until = Local::now() + left;
-            format!("{so_far}; at this pace the rest takes {}, until {}", in_words(left), until.format("%H:%M"))
+            format!("{so_far}; at this pace the rest takes {}, until {}", format_duration(left), until.format("%H:%M"))
         }
         None => so_far,
     }

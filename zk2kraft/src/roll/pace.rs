@@ -23,19 +23,6 @@ impl Pace {
     }
 }
 
-/// A time in words, for example `2 h 5 min`.
-pub(crate) fn in_words(time: Duration) -> String {
-    let seconds = time.as_secs();
-    match seconds {
-        0..120 => format!("{seconds} s"),
-        120..7200 => format!("{} min", seconds.div_ceil(60)),
-        _ => {
-            let minutes = seconds.div_ceil(60);
-            format!("{} h {} min", minutes / 60, minutes % 60)
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -47,8 +34,5 @@ mod tests {
         pace.add(1, Duration::from_secs(480));
         pace.add(3, Duration::from_secs(480));
         assert_eq!((pace.left(36), pace.left(0)), (Some(Duration::from_secs(8640)), None));
-        for (seconds, words) in [(5, "5 s"), (119, "119 s"), (120, "2 min"), (8640, "2 h 24 min"), (7199, "120 min")] {
-            assert_eq!(in_words(Duration::from_secs(seconds)), words);
-        }
     }
 }

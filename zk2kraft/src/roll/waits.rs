@@ -5,7 +5,7 @@ use std::time::Duration;
 use controller::failure::Failure;
 use tokio::time::Instant;
 
-use super::pace::in_words;
+use crate::wording::format_duration;
 
 /// A short wait is not worth a line.
 const TELL_AFTER: Duration = Duration::from_secs(15);
@@ -36,7 +36,7 @@ impl Waits {
     ) -> Result<Option<String>, Failure> {
         let waited = now - self.since;
         if waited >= within {
-            return Err(Failure::blocked(format!("no further broker was restarted after {}", in_words(waited)))
+            return Err(Failure::blocked(format!("no further broker was restarted after {}", format_duration(waited)))
                 .whys(reasons.iter().cloned())
                 .next(
                     "fix that, for example by what the broker's log says, then run the same command again to go on",

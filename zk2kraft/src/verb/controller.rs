@@ -24,6 +24,7 @@ use tokio::time::timeout;
 
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, raise_open_files_limit, unusable_file};
 use crate::follow::{Followed, Until, follow, manifest};
+use crate::wording::describe_completeness;
 
 /// How long a controller that can run without ZooKeeper waits for it at startup. Kept short, because the other
 /// controllers may need this one.
@@ -39,7 +40,7 @@ const HANDED_OVER: &str = "handed_over";
 const ROLLED_BACK: &str = "rolled_back";
 
 const ASKED_FOR_ROLLBACK: &str =
-    "`rollback` was requested, or the brokers did not work with the controllers after `go`";
+    "`rollback` was requested, or the brokers did not work with the controllers after the takeover";
 
 /// How an interrupted migration continues.
 const GO_ON: &str = "to continue, run the same command again";
@@ -335,7 +336,7 @@ fn end(args: &Args, config: &ControllerConfig, followed: Followed, last: &Status
     }
     let outcome = Outcome::done()
         .say(match followed {
-            Followed::Reached => format!("{}, and {}", last.driver_state, last.zookeeper_has()),
+            Followed::Reached => format!("{}, and {}", last.driver_state, describe_completeness(last)),
             Followed::Interrupted | Followed::Finalized | Followed::RolledBack | Followed::HandedOver => {
                 format!("stopped in {}", last.driver_state)
             }

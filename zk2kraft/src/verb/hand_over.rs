@@ -110,7 +110,7 @@ async fn from_afar(args: &Args, shell: &Shell) -> VerbResult {
     }
     Ok(outcome
         .say(format!("on each machine, once zk2kraft has stopped there, start Kafka's controller with {KAFKA_PROPERTIES} in the controller's directory"))
-        .say("the cluster has no controller until a majority runs; `hand-over --wait` on one of the machines checks the result"))
+        .say("the cluster has no controller until a majority runs; `step hand-over --wait` on one of the machines checks the result"))
 }
 
 /// How long to wait for Kafka's controllers, and how to connect to brokers then.

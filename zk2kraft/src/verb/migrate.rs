@@ -41,7 +41,8 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
 fn conclude(survey: &Survey) -> Outcome {
     let outcome = Outcome::done().field("stage", survey.stage()).field("can_be_undone", survey.can_be_undone());
     outcome.say(match (survey.stage(), survey.can_be_undone()) {
-        (None, _) => "the cluster runs nothing but Apache Kafka. Shut ZooKeeper down, unless other programs use it",
+        (None, _) => "the cluster runs nothing but Apache Kafka. Shut ZooKeeper down, unless other programs use it. \
+            Each broker's old file is kept as FILE.zookeeper",
         (_, Some(false)) => "`zk2kraft migrate` goes on from here",
         _ => "the cluster can stay like this for days; `zk2kraft migrate` goes on from here, and `zk2kraft rollback` goes back",
     })

@@ -66,9 +66,10 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         Choice::Restart(id) => (Some(id), format!("broker {id} can be restarted into KRaft mode now")),
         Choice::Start(id) => (Some(id), format!("broker {id} is down, and can be started in KRaft mode now")),
         Choice::InKraftMode(id) => (None, format!("broker {id} is already in KRaft mode: nothing was written")),
-        Choice::AllInKraftMode => {
-            (None, "every broker is in KRaft mode: run `verify`, then `finalize`, to end the migration".to_owned())
-        }
+        Choice::AllInKraftMode => (
+            None,
+            "every broker is in KRaft mode: run `step verify`, then `step finalize`, to end the migration".to_owned(),
+        ),
     };
     let outcome = Outcome::done().fields(fields_of(&roll)).field("broker", broker.map(|id| id.0));
     let Some(id) = broker else { return Ok(outcome.say(words)) };
@@ -80,7 +81,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let checks =
         Checks { kafka: args.kafka.as_deref(), despite_differences: args.despite_differences, is_elsewhere: false };
     let prepared = prepare(id, old, &before, checks).await?;
-    leader.ask::<()>(&Request::AllowRestart { question, by: operator() }).await?;
+    leader.ask::<()>(&Request::AllowRestart { question, by: operator(), valid_for: None }).await?;
     let outcome = prepared.remarks.iter().fold(outcome, Outcome::say);
     let words = format!("{words}; its new configuration is {output}");
     output.write(&prepared.new.text(), outcome.say(words).field("written", write.display().to_string()), shell)
@@ -124,7 +125,7 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<Choice, Failur
     if !roll.waiting_for.is_empty() {
         let failure = blocked()
             .whys(roll.waiting_for.clone())
-            .next("`wait` returns when the last broker is back and everything is in sync");
+            .next("`step wait` returns when the last broker is back and everything is in sync");
         let failure = match roll.worse.as_slice() {
             [] => failure,
             _ => failure.next("if the listeners are meant to be like that, go on with --despite-listeners"),
@@ -132,7 +133,9 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<Choice, Failur
         return Err(if roll.away.is_empty() {
             failure
         } else {
-            failure.next("for a broker that is down, `next --broker-config` writes the configuration to start it with")
+            failure.next(
+                "for a broker that is down, `step next --broker-config` writes the configuration to start it with",
+            )
         });
     }
     let mut meant = roll.remaining.iter().filter(|id| asked_for.is_none_or(|asked_for| asked_for.0 == **id));

@@ -110,8 +110,8 @@ fn described(op: &ZkOp) -> String {
 fn blockers(kept: &Backup, present: &Backup, despite_brokers: bool) -> Vec<(String, &'static str)> {
     let mut reasons = Vec::new();
     if kept.origin.without_secrets {
-        let reason = "the file has no secrets, because `rehearse --dump` wrote it: users could not authenticate";
-        reasons.push((reason.to_owned(), "name a file written by `backup`"));
+        let reason = "the file has no secrets, because `tool rehearse --dump` wrote it: users could not authenticate";
+        reasons.push((reason.to_owned(), "name a file written by `tool backup`"));
     }
     let cluster = |backup: &Backup| backup.znodes.get(path::CLUSTER_ID).map(|znode| znode.data.clone());
     if let (Some(kept), Some(present)) = (cluster(kept), cluster(present))
@@ -123,8 +123,10 @@ fn blockers(kept: &Backup, present: &Backup, despite_brokers: bool) -> Vec<(Stri
     let holder = present.znodes.get(path::CONTROLLER).and_then(|znode| ControllerZnode::decode(&znode.data).ok());
     if let Some(holder) = holder.filter(ControllerZnode::is_kraft) {
         let reason = format!("KRaft controller {} is active, and its log decides what ZooKeeper contains", holder.id);
-        reasons
-            .push((reason, "make the change with Kafka's own tools; `verify --mend` makes ZooKeeper equal to the log"));
+        reasons.push((
+            reason,
+            "make the change with Kafka's own tools; `step verify --mend` makes ZooKeeper equal to the log",
+        ));
     }
     let alive: Vec<_> = present
         .znodes

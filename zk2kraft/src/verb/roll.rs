@@ -98,7 +98,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let rolled = roll.run().await?;
     let outcome = Outcome::done().fields(fields_of(&rolled));
     Ok(if rolled.remaining.is_empty() {
-        outcome.say("every broker is in KRaft mode: run `verify`, then `finalize`, to end the migration")
+        outcome.say("every broker is in KRaft mode: run `step verify`, then `step finalize`, to end the migration")
     } else {
         outcome.say(format!(
             "the brokers that you named are in KRaft mode; {} still to be restarted",

@@ -19,6 +19,7 @@ use crate::companion;
 use crate::fleet::{Asked, ControllersArgs, Place};
 use crate::migrate::{Migration, WayBack};
 use crate::setup::Setup;
+use crate::wording::describe_rollback;
 
 /// How long to wait for an election by default, in seconds.
 const ELECTION_SECONDS: u64 = 30;
@@ -147,10 +148,11 @@ async fn by_itself(
 fn conclude(report: &RollbackReport, anew: &str, look_again: &str, shell: &Shell) -> VerbResult {
     let fields = crate::cli::fields_of(report);
     if report.troubles.is_empty() {
-        let outcome = report.lines().into_iter().fold(Outcome::done(), Outcome::say).say(verdict(report, anew));
+        let outcome =
+            describe_rollback(report).into_iter().fold(Outcome::done(), Outcome::say).say(verdict(report, anew));
         return Ok(outcome.fields(fields));
     }
-    for line in report.lines() {
+    for line in describe_rollback(report) {
         shell.say(line);
     }
     let failure = Failure::failed("the controller role was given back, but the cluster is not healthy")

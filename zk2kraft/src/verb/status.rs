@@ -16,6 +16,7 @@ use crate::companion::CompanionReport;
 use crate::fleet::{Asked, ControllersArgs, MemberView, Place, look_in, members_in};
 use crate::migrate::Migration;
 use crate::setup::Setup;
+use crate::wording::describe_status;
 
 /// The driver's state while no controller runs.
 const NOT_RUNNING: &str = "NOT_RUNNING";
@@ -96,7 +97,9 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         shell.note(torn);
     }
     let status = status.report;
-    let outcome = status.lines(TimestampMs::from(SystemTime::now()).0).into_iter().fold(Outcome::done(), Outcome::say);
+    let outcome = describe_status(&status, TimestampMs::from(SystemTime::now()).0)
+        .into_iter()
+        .fold(Outcome::done(), Outcome::say);
     Ok(outcome.fields(fields_of(&status)))
 }
 
@@ -127,7 +130,7 @@ async fn of_all(folder: &Path) -> VerbResult {
         return Ok(outcome.field("leader", serde_json::Value::Null));
     };
     outcome = outcome.say("").field("leader", id.0);
-    outcome = status.lines(TimestampMs::from(SystemTime::now()).0).into_iter().fold(outcome, Outcome::say);
+    outcome = describe_status(status, TimestampMs::from(SystemTime::now()).0).into_iter().fold(outcome, Outcome::say);
     Ok(outcome.fields(fields_of(status)))
 }
 

@@ -15,9 +15,10 @@ use super::{directory, status};
 use crate::cli::{Outcome, Shell, ShownProgress, VerbResult, ZooKeeperArgs, showing as shown_while};
 use crate::companion;
 use crate::fleet::{Asked, ControllersArgs, Place};
+use crate::wording::describe_comparison;
 
 /// How to make ZooKeeper equal to the log again.
-const OF_OURS: &str = "to make ZooKeeper equal to the log again, run `verify --mend` while a controller runs";
+const OF_OURS: &str = "to make ZooKeeper equal to the log again, run `step verify --mend` while a controller runs";
 const OF_KAFKAS: &str = "to make ZooKeeper equal to the log again, restart the active one of Kafka's controllers: the next one does it when it takes over";
 
 #[derive(clap::Args)]
@@ -80,7 +81,7 @@ fn only_by_a_controller() -> Failure {
 
 /// Shows the differences, has the controller correct them, and compares again.
 async fn mended(leader: &Place, args: &Args, before: &VerifyReport, shell: &Shell) -> Result<VerifyReport, Failure> {
-    before.lines().iter().for_each(|line| shell.say(line));
+    describe_comparison(before).iter().for_each(|line| shell.say(line));
     let synced = leader.ask::<SyncedReport>(&Request::Mend).await?;
     shell.say(format_args!("mended: {} written, {} deleted", synced.written, synced.deleted));
     match by_controller(leader, args, shell).await? {
@@ -150,14 +151,14 @@ pub(super) fn conclude(report: &VerifyReport, mend: &str, shell: &Shell) -> Verb
         total.compared, report.offset, total.divergent, total.masked, total.ignored
     );
     if total.divergent == 0 {
-        let outcome = report.lines().into_iter().fold(Outcome::done(), Outcome::say).say(verdict);
+        let outcome = describe_comparison(report).into_iter().fold(Outcome::done(), Outcome::say).say(verdict);
         let outcome = match report.behind_records {
             0 => outcome.say("ZooKeeper and the log agree"),
             behind => outcome.say(format!("dual-write is behind: the log has {behind} records after that offset")),
         };
         return Ok(outcome.fields(fields));
     }
-    for line in report.lines() {
+    for line in describe_comparison(report) {
         shell.say(line);
     }
     let failure = Failure::divergent(verdict).next(format!("find out what wrote there; {mend}"));

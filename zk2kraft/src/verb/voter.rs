@@ -11,6 +11,7 @@ use metadata_core::id::NodeId;
 
 use crate::cli::{Outcome, VerbResult};
 use crate::fleet::leader_dir;
+use crate::wording::describe_quorum;
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -78,7 +79,7 @@ fn conclude(request: &Request, report: &QuorumReport) -> Outcome {
         _ => String::new(),
     };
     let outcome = Outcome::done().say(format!("{done}; the voters are {}", voters(&report.members)));
-    let outcome = report.lines().into_iter().fold(outcome, Outcome::say);
+    let outcome = describe_quorum(report).into_iter().fold(outcome, Outcome::say);
     outcome.fields(crate::cli::fields_of(report))
 }
 

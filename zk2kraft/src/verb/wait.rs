@@ -72,7 +72,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
                     } else {
                         failure
                             .next("restart no other broker before clients can use those listeners again")
-                            .next("if they are meant to be like that, run `next --despite-listeners`")
+                            .next("if they are meant to be like that, run `step next --despite-listeners`")
                     });
                 }
             }

@@ -13,6 +13,7 @@ use super::status::{Args, of_one};
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper};
 use crate::companion::{CompanionReport, Stage};
 use crate::fleet::{ControllersArgs, members_in};
+use crate::wording::name_state;
 
 /// The pause between two looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -152,7 +153,7 @@ fn stage(status: &StatusReport) -> Option<Stage> {
 
 /// The part of a status whose changes are worth printing: no times and no counts.
 fn headline(status: &StatusReport) -> Vec<String> {
-    let mut lines = vec![format!("{} (log: {})", status.state(), status.migration_state)];
+    let mut lines = vec![format!("{} (log: {})", name_state(status), status.migration_state)];
     lines.extend(status.reason.iter().flat_map(|reason| labelled_lines("  waits: ", reason)));
     lines.extend(status.warnings.iter().flat_map(|warning| labelled_lines("  WARNING: ", warning)));
     let ids: Vec<_> = status.brokers.iter().map(|broker| broker.id.to_string()).collect();

@@ -242,7 +242,7 @@ fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Op
 }
 
 fn without_clients_of(listener: &str) -> String {
-    format!("remove {}, and restart the first broker right after `go`", relay(listener))
+    format!("remove {}, and restart the first broker right after the takeover", relay(listener))
 }
 
 fn authorizer_unknown(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Fault> {

@@ -76,6 +76,31 @@ pub(super) async fn run_interrupted(run: &Run) -> Result<(), Failure> {
     cross(cluster, &mut machines, &moments).await
 }
 
+/// The same with a controller that loses its log after the finalization, and with Kafka's controllers that stop after the hand-over.
+pub(super) async fn run_with_lost_log(run: &Run) -> Result<(), Failure> {
+    let mut cluster = prepare(run, "SASL_PLAINTEXT").await?;
+    cluster.start_brokers().await?;
+    let mut machines = init(&mut cluster).await?;
+    machines.require(&mut cluster, &["migrate", "--until", "finalize", "--yes"]).await?;
+    run.step("controller 3002 loses its log");
+    machines.kill_controller(3002);
+    run.shell("mv data/3002 lost")?;
+    let output = machines.run(&mut cluster, &["migrate", "--until", "hand-over", "--yes"]).await?;
+    run.check("the others hand over, and it follows", output.succeeded(), output);
+
+    run.step("Kafka's controllers stop");
+    (3000..3003).for_each(|id| machines.kill_controller(id));
+    let status = machines.operator.run(&["status"]).await?;
+    run.check("`status` says so", status.text.matches("Kafka is DOWN").count() == 3, status);
+    let output = machines.run(&mut cluster, &["migrate", "--yes", "--json"]).await?;
+    run.check("`migrate` starts them, and ends", output.succeeded() && output.object()["stage"].is_null(), output);
+
+    run.step("a majority needs the controller that had lost its log");
+    machines.kill_controller(3000);
+    check_defaults(&cluster, "under-kafkas").await?;
+    cluster.check_works().await
+}
+
 /// The same over TLS, with PKCS12 stores, and an authority that has to sign the controllers' certificates.
 pub(super) async fn run_with_tls(run: &Run) -> Result<(), Failure> {
     let mut cluster = prepare(run, "SASL_SSL").await?;

@@ -179,7 +179,14 @@ impl Kafkas {
         let report = companion::compare(&dir, zookeeper, showing, &reporter).await?;
         let Standing { stage, waits_for, .. } = CompanionReport::read(&dir, Some(zookeeper)).await?.standing;
         let odd = report.total.divergent > 0 || !waits_for.is_empty();
-        let told = || format!("{} {}: {}", stage.name(), waits_for.join("; "), report.lines().join("; "));
+        let told = || {
+            format!(
+                "{} {}: {}",
+                stage.name(),
+                waits_for.join("; "),
+                zk2kraft::wording::describe_comparison(&report).join("; ")
+            )
+        };
         Ok(Some((report.total.compared, odd.then(told))))
     }
 

@@ -115,12 +115,14 @@ pub async fn tour(shell: &Shell) -> Result<Tour, Failure> {
     machines.is_shown = true;
     let file = cluster.folder().join("broker-0.properties");
     machines.init(&mut cluster, &file).await?;
-    shell
-        .say("\n(All servers share this machine, so the demo now puts its own paths and commands into zk2kraft.toml.)");
-    for verb in [&["check"][..], &["migrate", "--brokers", "0", "--yes"], &["status"], &["migrate", "--yes"]] {
+    shell.say("(All servers share this machine, so the demo now puts its own paths and commands into zk2kraft.toml.)");
+    // One topic needs both of its replicas, so it pauses during a restart.
+    let migrate = ["migrate", "--yes", "--despite-partitions"];
+    for verb in [&["check"][..], &[&migrate[..], &["--brokers", "0"]].concat(), &["status"], &migrate] {
         machines.require(&mut cluster, verb).await?;
     }
-    shell.say("\nZooKeeper is switched off");
+    shell.say("");
+    shell.say("ZooKeeper is switched off");
     cluster.zookeeper.kill();
     let metadata_version = read_metadata_version(&new, &cluster.bootstrap()).await?;
     KafkaTools::new(&cluster).online().await?;

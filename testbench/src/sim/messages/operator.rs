@@ -174,7 +174,7 @@ impl Operator {
             let question = RollQuestion { among: [id].into(), ..self.accept_excused_loss().await };
             let permit = async |it: &Controller| {
                 it.before_restart(NodeId(id)).await?;
-                it.allow_restart(question, "the operator").await
+                it.allow_restart(question, "the operator", None).await
             };
             if self.ask("next", permit).await.is_some() && !self.cluster.lock().has_two_controllers {
                 self.cluster.lock().judge_permit(id);

@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde_json::Value;
 use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper};
 use zk2kraft::fleet::{FleetView, logs_agree, members_in};
+use zk2kraft::wording::describe_comparison;
 
 use super::story::named_changes;
 use super::{Args, NODE_ID, interrupted, password_encoder, seed};
@@ -148,7 +149,7 @@ async fn one(
         seconds: began.elapsed().as_secs_f64(),
     };
     if round.divergent > 0 {
-        let lines = verified.lines();
+        let lines = describe_comparison(&verified);
         return Err(Failure::divergent("ZooKeeper differs from the log")
             .whys(lines)
             .field("differences", serde_json::to_value(&verified.differences).unwrap_or_default())

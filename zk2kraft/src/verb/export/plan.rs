@@ -9,12 +9,14 @@ use controller::failure::{CHECK_CREDENTIALS, Failure};
 use fencing::QuorumIdentity;
 use kafka_config::{BrokerConfig, ConfigError};
 use metadata_core::error::ErrorKind;
+use metadata_core::foreign_text::Printable;
 use metadata_core::id::{NodeId, TopicId};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::VersionedRecord;
 use metadata_core::store::MetadataStore as _;
 use store_kraft::log::{BrokerDir, MetaProperties, Occupancy, occupancy};
 use store_zk::client::config::PasswordEncoderSettings;
+use store_zk::import::ImportError;
 use store_zk::{ZkStore, ZkStoreOptions};
 
 use super::Args;
@@ -55,10 +57,14 @@ pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Fai
     let (records, store) = match read {
         Ok(read) => read,
         Err(error) if error.kind() == ErrorKind::Invalid => {
-            // A heading, then a line for each znode that can't be imported.
-            let text = error.to_string();
-            let problems: Vec<String> = text.lines().skip(1).map(|line| line.trim().to_owned()).collect();
-            reasons.extend(if problems.is_empty() { vec![text] } else { problems });
+            match std::error::Error::source(&error).and_then(|source| source.downcast_ref::<ImportError>()) {
+                Some(ImportError { problems, problem_count, .. }) => {
+                    reasons.extend(problems.iter().map(|problem| Printable(problem).to_string()));
+                    let unlisted = problem_count - problems.len() as u64;
+                    reasons.extend((unlisted > 0).then(|| format!("and {unlisted} more")));
+                }
+                None => reasons.push(error.to_string()),
+            }
             return Err(refused(args, &stopped, reasons));
         }
         Err(error) => {

@@ -1,0 +1,384 @@
+//! The status of one controller.
+
+use std::time::Duration;
+
+use controller::failure::labelled_lines;
+use controller::words::{counted, ids};
+use controller::{
+    BrokerModes, HeldBackReport, IgnoredRequestReport, QuorumReport, SILENT_MS, ServedReport, StatusReport,
+};
+
+use super::duration::{format_duration, format_millis};
+
+/// Everything in the status of one controller. `now_ms` counts from 1970.
+pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
+    let mut lines = vec![format!("{} (log: {})", name_state(status), status.migration_state)];
+    if let Some(since) = status.since_ms {
+        lines.push(format!("  for {}", format_millis(now_ms - since)));
+    }
+    if let Some(reason) = &status.reason {
+        let reason = if is_told_of_brokers(status, reason) { "the brokers, see below" } else { reason };
+        lines.extend(labelled_lines("  why: ", reason));
+    }
+    if status.attempt > 1 {
+        lines.push(format!("  {} attempts so far", status.attempt));
+    }
+    if let (Some(waiting), true) = (status.waiting_ms, status.reason.is_some()) {
+        let next = match status.next_attempt_ms {
+            Some(ms) => format!("next attempt in {}", format_millis(ms)),
+            None => "no retry is planned".to_owned(),
+        };
+        lines.push(format!("  has been waiting for {}; {next}", format_millis(waiting)));
+    }
+    lines.extend(status.warnings.iter().flat_map(|warning| labelled_lines("  WARNING: ", warning)));
+    if let Some(ms) = status.finalized_in_ms {
+        lines.push(format!("  the migration will be finalized in {}, which can't be undone", format_millis(ms)));
+    }
+    if status.zookeeper_may_go {
+        lines.push("the migration is finalized: ZooKeeper is no longer written to and can be shut down".to_owned());
+    }
+    lines.extend(describe_modes(&status.modes));
+    lines.push(format!("cluster {}, node {}, {}", status.cluster_id, status.node_id, status.data_dir));
+    if let Some(zookeeper) = &status.zookeeper {
+        lines.push(format!("ZooKeeper {zookeeper}"));
+    }
+    lines.push(format!(
+        "log ends at offset {}, epoch {}; {}, {}",
+        status.log_end_offset,
+        status.log_epoch,
+        counted(status.topics, "topic"),
+        counted(status.partitions, "partition")
+    ));
+    lines.extend(status.quorum.iter().flat_map(describe_quorum));
+    if let Some(claim) = &status.claim {
+        lines.push(format!("holds ZooKeeper's controller role, with epoch {}", claim.zk_epoch));
+    }
+    if let Some(lag) = status.lag_records {
+        lines.push(match lag {
+            0 => describe_completeness(status),
+            lag => match status.lag_ms {
+                Some(ms @ ..1000) => format!("ZooKeeper is {lag} records behind, the first of them {ms} ms old"),
+                Some(ms) => {
+                    format!("ZooKeeper is {lag} records behind, the first of them {} old", format_millis(ms))
+                }
+                None => format!("ZooKeeper is {lag} records behind"),
+            },
+        });
+    }
+    if let Some(closed) = status.gate.as_ref().and_then(|gate| gate.closed_ms) {
+        let closed = format_duration(Duration::from_millis(closed));
+        lines.push(format!("ZooKeeper is too far behind: administrative changes have had to wait for {closed}"));
+    }
+    lines.extend(status.unrepresentable.iter().take(10).map(|what| format!("  ZooKeeper can't hold {what}")));
+    if status.unrepresentable_count > 10 {
+        lines.push("  ... (`status --json` lists more)".to_owned());
+    }
+    for HeldBackReport { path, reason, next } in status.held_back.iter().take(10) {
+        lines.push(format!("HELD BACK in ZooKeeper, where brokers in KRaft mode don't see it: {path}: {reason}"));
+        lines.push(format!("  next: {next}"));
+    }
+    if !status.held_back.is_empty() {
+        lines.push(
+            "  if a config is still listed afterwards, set it to a short value with `kafka-configs`, then delete it"
+                .to_owned(),
+        );
+    }
+    if status.held_back_count > 10 {
+        lines.push(format!("  ... and {} more (`status --json` lists them)", status.held_back_count - 10));
+    }
+    for IgnoredRequestReport { path, reason, next } in status.ignored_requests.iter().take(10) {
+        lines.push(format!("IGNORED: {path}: {reason}"));
+        lines.push(format!("  next: {next}"));
+    }
+    if status.ignored_requests.len() > 10 {
+        lines.push(format!("  ... and {} more (`status --json` lists them)", status.ignored_requests.len() - 10));
+    }
+    if status.hold_given_up {
+        lines.push("the log no longer reaches back to ZooKeeper's position: a full sync will follow".to_owned());
+    }
+    if status.foreign_writes > 0 {
+        lines.push(format!("ANOTHER CLIENT WRITES TO ZOOKEEPER: noticed {} times", status.foreign_writes));
+    }
+    // Without a process `/brokers/ids` was not read.
+    if status.process.is_some() {
+        lines.push(format!("brokers in /brokers/ids: {}", ids(status.brokers.iter().map(|broker| broker.id))));
+    }
+    lines.extend(status.brokers.iter().filter_map(|broker| {
+        broker.malformed.as_ref().map(|reason| format!("  broker {} has a malformed registration: {reason}", broker.id))
+    }));
+    lines.extend(status.served.iter().flatten().flat_map(ServedReport::sentences).map(|lack| format!("  {lack}")));
+    for broker in &status.unready {
+        lines.extend(broker.reasons.iter().map(|reason| format!("  broker {} {reason}", broker.id)));
+        lines.extend(broker.warnings.iter().map(|warning| format!("  WARNING: broker {} {warning}", broker.id)));
+    }
+    if !status.unserved_brokers.is_empty() {
+        lines.push(format!(
+            "NO CONTROLLER SERVES BROKERS {}: no leaders are elected for their partitions, and they see changes \
+                 only in ZooKeeper",
+            ids(status.unserved_brokers.iter().copied())
+        ));
+    }
+    lines
+}
+
+/// The state to print: the driver's, or FINALIZED if nothing is left to do after the finalization.
+pub fn name_state(status: &StatusReport) -> &str {
+    let is_over = status.zookeeper_may_go && status.process.is_some();
+    if is_over { "FINALIZED" } else { &status.driver_state }
+}
+
+/// How complete ZooKeeper is once no change is in flight, in words.
+pub fn describe_completeness(status: &StatusReport) -> String {
+    match status.unrepresentable_count {
+        0 => "ZooKeeper has everything".to_owned(),
+        1 => "ZooKeeper has everything but 1 thing that it can't hold".to_owned(),
+        count => format!("ZooKeeper has everything but {count} things that it can't hold"),
+    }
+}
+
+/// Whether every part of the reason is also listed with its broker.
+fn is_told_of_brokers(status: &StatusReport, reason: &str) -> bool {
+    let of_brokers = status
+        .unready
+        .iter()
+        .flat_map(|broker| broker.reasons.iter().map(|reason| format!("broker {} {reason}", broker.id)));
+    let rest = of_brokers.fold(reason.to_owned(), |rest, told| rest.replace(&told, ""));
+    rest.chars().all(|character| matches!(character, ';' | ' '))
+}
+
+/// For example "1 of 3 brokers in KRaft mode; still to be restarted: 1, 2"; `None` if no broker is registered.
+pub fn describe_modes(modes: &BrokerModes) -> Option<String> {
+    let (done, all) = (modes.in_kraft_mode.len(), modes.in_kraft_mode.len() + modes.remaining.len());
+    let lists = [("still to be restarted", &modes.remaining), ("down or starting", &modes.fenced)];
+    let lists = lists.into_iter().filter(|(_, brokers)| !brokers.is_empty());
+    let lists: String = lists.map(|(what, brokers)| format!("; {what}: {}", ids(brokers.iter().copied()))).collect();
+    (all > 0).then(|| format!("{done} of {all} brokers in KRaft mode{lists}"))
+}
+
+/// A line for the quorum, and one for each member; none for a quorum of one.
+pub fn describe_quorum(quorum: &QuorumReport) -> Vec<String> {
+    if quorum.members.len() < 2 {
+        return Vec::new();
+    }
+    let leader = match quorum.leader {
+        Some(leader) => format!("controller {leader} leads in epoch {}", quorum.epoch),
+        None => format!("no leader; epoch {}", quorum.epoch),
+    };
+    let mut lines =
+        vec![format!("quorum: {leader}{}", if quorum.majority { "" } else { "; NO MAJORITY can be reached" })];
+    lines.extend(quorum.members.iter().map(|member| {
+        let voter = if member.voter { "" } else { ", does not vote" };
+        let state = match (member.end_offset, member.lag_records, member.silent_ms) {
+            (Some(end), Some(0), _) => format!("log ends at {end}"),
+            (Some(end), Some(lag), _) => format!("log ends at {end}, {lag} records behind"),
+            (_, _, Some(silent @ ..SILENT_MS)) => {
+                format!("heard from {silent} ms ago, but has not reported where its log ends")
+            }
+            (_, _, Some(silent)) => format!("SILENT for {} s", silent / 1000),
+            _ => "was never heard from".to_owned(),
+        };
+        format!("  controller {} at {}: {state}{voter}", member.id, member.address)
+    }));
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use controller::{BrokerReport, ClaimReport, ControllerReport, GateReport, MemberReport, UnreadyReport};
+
+    use super::*;
+
+    fn member(id: i32, end: Option<i64>, own_end: i64) -> MemberReport {
+        MemberReport {
+            id,
+            address: format!("h:{id}"),
+            voter: id != 3,
+            end_offset: end,
+            lag_records: end.map(|end| own_end - end),
+            silent_ms: (id != 2).then_some(17_100),
+        }
+    }
+
+    #[test]
+    fn a_status_names_what_nobody_serves() {
+        let status = StatusReport {
+            modes: BrokerModes::default(),
+            taking_over: false,
+            driver_state: "DUAL_WRITE".into(),
+            migration_state: "MIGRATION".into(),
+            reason: Some("one\ntwo".into()),
+            decision: Some("DUAL_WRITE".into()),
+            warnings: vec!["controller 7 lacks it".into()],
+            waiting_ms: Some(61_000),
+            next_attempt_ms: Some(2_000),
+            finalized_in_ms: Some(59_000),
+            zookeeper_may_go: false,
+            since_ms: Some(0),
+            attempt: 3,
+            cluster_id: "c".into(),
+            node_id: 3000,
+            data_dir: "/d".into(),
+            process: Some(1),
+            zookeeper: Some("zk:1".into()),
+            metadata_version: Some("3.9-IV0".into()),
+            log_end_offset: 10,
+            log_epoch: 1,
+            lag_records: Some(2),
+            lag_ms: Some(5),
+            claim: Some(ClaimReport { zk_epoch: 7, zk_version: 7, kraft_epoch: 1 }),
+            dual_write_records: 0,
+            gate: Some(GateReport {
+                lag_records_max: 1,
+                lag_ms_max: 1,
+                closed_ms: Some(65_000),
+                waiting: 0,
+                waited: 0,
+                timed_out: 0,
+                zookeeper_blocking_kraft_ms: 0,
+            }),
+            unrepresentable: Vec::new(),
+            unrepresentable_count: 0,
+            held_back: Vec::new(),
+            held_back_count: 0,
+            ignored_requests: vec![(&store_zk::ToolRequest::DeleteTopic("orders".into())).into()],
+            foreign_writes: 0,
+            hold_given_up: false,
+            copy: None,
+            sync: None,
+            topics: 1,
+            partitions: 2,
+            brokers: vec![BrokerReport {
+                id: 1,
+                endpoints: BTreeMap::new(),
+                rack: None,
+                malformed: Some("no port".into()),
+            }],
+            served: Some(vec![
+                ServedReport { id: 1, ..ServedReport::default() },
+                ServedReport { id: 3, lacks: vec!["has not asked".into()], ..ServedReport::default() },
+            ]),
+            unready: vec![UnreadyReport {
+                id: 2,
+                registered: Some(7),
+                fenced: Some(true),
+                replicas: 3,
+                reasons: vec!["is not registered".into()],
+                warnings: vec!["has an odd id".into()],
+            }],
+            unserved_brokers: vec![1, 2],
+            controllers: vec![ControllerReport {
+                id: 3000,
+                migration_enabled: Some(true),
+                metadata_versions: None,
+                zookeeper_fingerprint: None,
+            }],
+            quorum: None,
+        };
+        let lines = describe_status(&status, 3_725_000);
+        for expected in [
+            "DUAL_WRITE (log: MIGRATION)",
+            "  for 1 h 2 min",
+            "  why: one",
+            "       two",
+            "  has been waiting for 1 min 1 s; next attempt in 2 s",
+            "  WARNING: controller 7 lacks it",
+            "ZooKeeper is too far behind: administrative changes have had to wait for 1 min 5 s",
+            "ZooKeeper is 2 records behind, the first of them 5 ms old",
+            "  broker 1 has a malformed registration: no port",
+            "  broker 3 has not asked",
+            "IGNORED: /admin/delete_topics/orders: a tool that writes to ZooKeeper has asked to delete topic orders",
+            "  broker 2 is not registered",
+            "  WARNING: broker 2 has an odd id",
+        ] {
+            assert!(lines.iter().any(|line| line == expected), "{expected}: {lines:#?}");
+        }
+        for (process, state) in [(Some(1), "FINALIZED (log: POST_MIGRATION)"), (None, "INACTIVE (log: POST_MIGRATION)")]
+        {
+            let (driver_state, migration_state) = ("INACTIVE".to_owned(), "POST_MIGRATION".to_owned());
+            let over =
+                StatusReport { driver_state, migration_state, zookeeper_may_go: true, process, ..status.clone() };
+            assert_eq!(describe_status(&over, 0)[0], state);
+        }
+        let waits = StatusReport { reason: Some("broker 2 is not registered".to_owned()), ..status.clone() };
+        assert!(describe_status(&waits, 3_725_000).iter().any(|line| line == "  why: the brokers, see below"));
+        assert!(lines.last().unwrap().starts_with("NO CONTROLLER SERVES BROKERS 1, 2:"));
+        let status = StatusReport { lag_records: Some(0), ..status };
+        assert!(describe_status(&status, 0).contains(&"ZooKeeper has everything".to_owned()));
+        let unrepresentable = (0..100).map(|number| format!("topic {number}: too large")).collect();
+        let status = StatusReport { unrepresentable, unrepresentable_count: 120, ..status };
+        let lines = describe_status(&status, 0);
+        for expected in [
+            "ZooKeeper has everything but 120 things that it can't hold",
+            "  ZooKeeper can't hold topic 9: too large",
+            "  ... (`status --json` lists more)",
+        ] {
+            assert!(lines.iter().any(|line| line == expected), "{expected}: {lines:#?}");
+        }
+        assert!(!lines.iter().any(|line| line.contains("topic 10")));
+        let held_back = |number: i32| HeldBackReport {
+            path: format!("/config/topics/t{number}"),
+            reason: "`plugin`: too long".to_owned(),
+            next: "delete it".to_owned(),
+        };
+        let status = StatusReport { held_back: (0..12).map(held_back).collect(), held_back_count: 12, ..status };
+        let lines = describe_status(&status, 0);
+        for expected in [
+            "HELD BACK in ZooKeeper, where brokers in KRaft mode don't see it: /config/topics/t9: `plugin`: too long",
+            "  next: delete it",
+            "  ... and 2 more (`status --json` lists them)",
+        ] {
+            assert!(lines.iter().any(|line| line == expected), "{expected}: {lines:#?}");
+        }
+        let json = serde_json::to_string(&status).unwrap();
+        assert_eq!(serde_json::from_str::<StatusReport>(&json).unwrap(), status);
+    }
+
+    #[test]
+    fn the_members_are_told_a_line_each() {
+        let mut report = QuorumReport {
+            leader: Some(1),
+            epoch: 4,
+            voter: true,
+            majority: true,
+            members: vec![member(0, Some(40), 40), member(1, Some(30), 40), member(2, None, 40), member(3, None, 40)],
+        };
+        let just_heard = MemberReport { silent_ms: Some(80), ..member(3, None, 40) };
+        assert_eq!(
+            describe_quorum(&report),
+            [
+                "quorum: controller 1 leads in epoch 4",
+                "  controller 0 at h:0: log ends at 40",
+                "  controller 1 at h:1: log ends at 30, 10 records behind",
+                "  controller 2 at h:2: was never heard from",
+                "  controller 3 at h:3: SILENT for 17 s, does not vote",
+            ]
+        );
+        report.members = vec![
+            MemberReport { silent_ms: Some(0), ..member(0, Some(40), 40) },
+            MemberReport { silent_ms: Some(11_200), ..member(1, Some(40), 40) },
+            member(2, None, 40),
+            just_heard,
+        ];
+        assert_eq!(
+            report.out_of_step(),
+            [
+                "controller 1 at h:1 has sent nothing for 11 s: check its log, and start it",
+                "controller 2 at h:2 has never sent anything: check its log, and start it",
+            ]
+        );
+        assert!(describe_quorum(&report)[4].contains("heard from 80 ms ago"), "{:?}", describe_quorum(&report));
+        (report.leader, report.majority) = (None, false);
+        assert_eq!(describe_quorum(&report)[0], "quorum: no leader; epoch 4; NO MAJORITY can be reached");
+        report.members.truncate(1);
+        assert_eq!(describe_quorum(&report), [""; 0], "a quorum of one has nothing to report");
+    }
+
+    #[test]
+    fn a_broker_that_is_down_is_named() {
+        let line = describe_modes(&BrokerModes { in_kraft_mode: vec![1], remaining: vec![2, 10], fenced: vec![1] });
+        assert_eq!(line.unwrap(), "1 of 3 brokers in KRaft mode; still to be restarted: 2, 10; down or starting: 1");
+        assert_eq!(describe_modes(&BrokerModes::default()), None);
+    }
+}
