@@ -111,7 +111,7 @@ impl BrokerInspection<'_> {
         let new = self
             .controller
             .map(|controller| in_kraft_mode(id, &host.config().clone().with_settings(&dynamic), controller));
-        let (mut machine, dirs) = host.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), self.addresses).await;
+        let (mut machine, mut dirs) = host.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), self.addresses).await;
         machine.faults.extend(new.and_then(Result::err).map(MachineFault::ConfigRefused));
         if !host.is_running() {
             let cause = format!("no broker there was started with {}", host.place());
@@ -132,6 +132,8 @@ impl BrokerInspection<'_> {
                 differences(host.config(), &running).iter().map(|it| MachineFault::ChangedFile(it.to_string())),
             );
         }
+        // The machine's own findings name a leftover log, with its remedy.
+        dirs.iter_mut().for_each(|dir| dir.has_metadata_log = false);
         // ZooKeeper may have generated the id.
         let config = host.config().clone().with_settings(&[("broker.id".to_owned(), id.to_string())].into());
         (machine, Some((BrokerFile { name: host.place(), config }, BrokerLogs { id, dirs })))
