@@ -37,11 +37,48 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         preflight,
     );
 
+    check_networks_stay_apart(&mut cluster, login).await?;
     check_anonymous_is_refused(&mut cluster, "before the takeover").await?;
     cluster.take_over().await?;
     check_anonymous_is_refused(&mut cluster, "after it").await?;
     cluster.start_controllers().await?;
     cluster.check_works().await
+}
+
+/// For this check the broker has a listener with a login at another address.
+async fn check_networks_stay_apart(cluster: &mut Cluster<'_>, login: &str) -> Result<(), Failure> {
+    let (run, broker) = (cluster.run, &mut cluster.brokers[0]);
+    let before = broker.settings.clone();
+    broker.stop().await?;
+    broker.settings.set("listeners", format!("PLAINTEXT://{},SASL_PLAINTEXT://127.0.0.2:{}", broker.address, port()?));
+    broker.settings.set("sasl.enabled.mechanisms", "PLAIN");
+    broker.settings.set("listener.name.sasl_plaintext.plain.sasl.jaas.config", login);
+    cluster.start_brokers().await?;
+    let mut settings = cluster.controllers.settings.clone();
+    for listener in ["PLAINTEXT", "SASL_PLAINTEXT"] {
+        settings.set(&keys::relay(listener), format!("3000@{UNKNOWN_HOST}:{}", port()?));
+    }
+    for (firewalled, is_blocked, promise) in [
+        (
+            "",
+            true,
+            "a listener without a login is not relayed at the address of one that the brokers keep apart from it",
+        ),
+        ("PLAINTEXT", false, "unless the operator says that it has a firewall"),
+    ] {
+        let file = run.folder.join("joined.properties");
+        settings
+            .clone()
+            .with(keys::FIREWALLED_LISTENERS, firewalled)
+            .write(&file)
+            .map_err(Failure::unwritten(&file))?;
+        let check = cluster.operator.run(&["check", "--zookeeper-config", &file.display().to_string()]).await?;
+        let is_named = check.text.contains("brokers bind it to another address");
+        run.check(promise, check.was_refused() && is_named == is_blocked, check);
+    }
+    cluster.brokers[0].stop().await?;
+    cluster.brokers[0].settings = before;
+    cluster.start_brokers().await
 }
 
 async fn check_anonymous_is_refused(cluster: &mut Cluster<'_>, when: &str) -> Result<(), Failure> {
