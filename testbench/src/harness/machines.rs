@@ -156,7 +156,7 @@ impl<'a> Machines<'a> {
         let line = |name| {
             let file = format!("{}/{name}.{{id}}", self.requests().display());
             format!(
-                "{name} = \"echo {{config}} > {file}.new && mv {file}.new {file} && while [ -e {file} ]; do sleep 0.05; done\"\n"
+                "{name} = \"echo {{config}} > {file}.new$$ && mv {file}.new$$ {file} && while [ -e {file} ]; do sleep 0.05; done\"\n"
             )
         };
         format!("[commands]\n{}", COMMANDS.map(line).concat())
