@@ -72,9 +72,11 @@ impl Binary {
     }
 }
 
-/// Whether the program needs TLS, and Kerberos with it: `interop` has brokers and controllers that use them.
+/// Whether the program needs TLS, and Kerberos with it: `interop` has brokers and controllers that use them, and `init` in
+/// `demo --to-kafka` makes the quorum's certificates.
 fn needs_tls(arguments: &[OsString]) -> bool {
-    verb(arguments).is_some_and(|verb| verb == "interop") && !arguments.iter().any(asks)
+    let is_tour = arguments.iter().any(|argument| argument == "--to-kafka");
+    is_tour || verb(arguments).is_some_and(|verb| verb == "interop") && !arguments.iter().any(asks)
 }
 
 fn asks(argument: &OsString) -> bool {
@@ -231,10 +233,14 @@ mod tests {
     }
 
     #[test]
-    fn only_interop_has_tls() {
-        for (line, expected) in
-            [("interop configurations", true), ("interop --help", false), ("sim", false), ("", false)]
-        {
+    fn only_verbs_with_certificates_have_tls() {
+        for (line, expected) in [
+            ("demo --to-kafka", true),
+            ("interop configurations", true),
+            ("interop --help", false),
+            ("sim", false),
+            ("", false),
+        ] {
             let arguments: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
             assert_eq!(needs_tls(&arguments), expected, "{line}");
         }
