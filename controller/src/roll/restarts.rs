@@ -44,10 +44,6 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 /// passwords.
 #[derive(Serialize, Deserialize)]
 pub struct BeforeRestart {
-    /// The host at which other brokers reach it; `None` if it was never registered.
-    pub host: Option<String>,
-    /// Its rack.
-    pub rack: Option<String>,
     /// Dynamic configs that a broker in KRaft mode must have in its file, passwords included.
     pub needed_at_start: BTreeMap<String, String>,
     /// The settings with which the broker was started, without secrets; or why they are not known.
@@ -262,11 +258,9 @@ impl Restarts {
         let needed_at_start = needed_at_start(image, id);
         let registered = image.cluster().broker(id);
         let endpoint = registered.and_then(|broker| broker.endpoints.get(&self.inter_broker_listener));
-        let host = endpoint.map(|endpoint| endpoint.host.clone());
-        let rack = registered.and_then(|broker| broker.rack.clone());
         let Some(broker) = registered.filter(|broker| !broker.fenced) else {
             let started_with = Err("the broker is not running".to_owned());
-            return BeforeRestart { host, rack, needed_at_start, started_with, controller, silent: Vec::new() };
+            return BeforeRestart { needed_at_start, started_with, controller, silent: Vec::new() };
         };
         let mut before = answers(&*self.security.network(), broker, |_| true).await;
         let silent = before.iter().filter_map(|(listener, answer)| {
@@ -292,7 +286,7 @@ impl Restarts {
             Some(endpoint) => started_with(endpoint, id, &self.security).await,
             None => Err(format!("it has no listener {}", self.inter_broker_listener)),
         };
-        BeforeRestart { host, rack, needed_at_start, started_with, controller, silent }
+        BeforeRestart { needed_at_start, started_with, controller, silent }
     }
 
     /// Tries the listeners of restarted brokers, of each process until they have answered as before.

@@ -21,8 +21,6 @@ async fn a_dry_run_restarts_no_broker_and_a_failed_restart_does_not_hold_up_the_
 
     let dry = roll(&["--dry-run", "--restart", &fails]).await;
     assert_eq!((dry.code, &dry.object["ready"]), (Some(0), &json!(3)), "{dry:#?}");
-    let without_racks = roll(&["--dry-run", "--restart", "true {rack}"]).await;
-    assert!(without_racks.stdout.contains("{rack} can't be used for broker 3"), "{without_racks:#?}");
 
     let failed = roll(&["--restart", &fails]).await;
     assert_eq!((failed.code, &failed.object["reasons"]), (Some(1), &json!(["the command ended with exit status: 7"])));

@@ -39,16 +39,17 @@ pub(crate) struct BrokerHost<'a> {
 }
 
 impl<'a> BrokerHost<'a> {
-    /// Reads the machine of the broker that has registered this host.
+    /// Reads the machine that the file names for this broker. Its registration is not asked, because the machine gets passwords.
     ///
     /// # Errors
-    /// The machine can't be reached, the file there is another broker's, or it is not known how to restart the broker.
-    pub(crate) async fn read(file: &'a MigrationFile, id: NodeId, registered: Option<&str>) -> Result<Self, Failure> {
-        let elsewhere =
-            format!("if it is on another machine, name that in {FILE_NAME}: brokers.hosts = {{ {id} = \"HOST\" }}");
-        let host = file.brokers.hosts.get(&id.to_string()).map(String::as_str).or(registered);
-        let host =
-            host.ok_or_else(|| Failure::failed(format!("the machine of broker {id} is not known")).next(&elsewhere))?;
+    /// The file names no machine, that can't be reached, the file there is another broker's, or it is not known how to restart the broker.
+    pub(crate) async fn read(file: &'a MigrationFile, id: NodeId) -> Result<Self, Failure> {
+        let host = file.brokers.host_of(id).ok_or_else(|| {
+            Failure::failed(format!("{FILE_NAME} names no machine for broker {id}"))
+                .next(format!("if it is one of your brokers, add {id} = \"HOST\" under [brokers.hosts]"))
+                .next(format!("if it is not, find out who has written /brokers/ids/{id} in ZooKeeper"))
+        })?;
+        let elsewhere = format!("if it is not on {host}, correct its line under [brokers.hosts] in {FILE_NAME}");
         let path = file.brokers.config.replace("{id}", &id.to_string());
         let reading = async { BrokerMachine::read(Machine::new(&file.reach, host)?, Some(&path)).await };
         let found = reading.await.map_err(|failure| failure.next(&elsewhere))?;
@@ -218,7 +219,7 @@ impl<'a> BrokerHost<'a> {
         keys.map(|key| MachineFault::Overridden(key.to_owned())).chain(option).collect()
     }
 
-    /// A file without an id shows nothing of whose it is, and a false registration may name any machine.
+    /// A file without an id shows nothing of whose it is.
     fn find_other_owner(&self, dirs: &[BrokerDir]) -> Option<MachineFault> {
         let owners: Vec<_> = dirs.iter().filter_map(|dir| Some(&dir.properties.as_ref()?.1)).collect();
         let is_own =

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use controller::control::Request;
 use controller::failure::Failure;
-use controller::roll::{BeforeRestart, RollQuestion, RollReport};
+use controller::roll::{RollQuestion, RollReport};
 use controller::words::counted;
 use controller::{RollbackReport, StatusReport};
 use futures::future::try_join_all;
@@ -134,13 +134,7 @@ impl Migration<'_> {
         let controllers = Controllers::new(&self.controllers);
         let known =
             status.modes.in_kraft_mode.iter().chain(&status.modes.remaining).filter(|_| stage > Some(Stage::Takeover));
-        let read = async |id: &i32| {
-            let reading = async {
-                let before: BeforeRestart = controllers.ask(&Request::BeforeRestart { broker: *id }).await?;
-                BrokerHost::read(&self.setup.file, NodeId(*id), before.host.as_deref()).await
-            };
-            (*id, reading.await)
-        };
+        let read = async |id: &i32| (*id, BrokerHost::read(&self.setup.file, NodeId(*id)).await);
         let mut brokers = Vec::new();
         for (id, read) in stream::iter(known.map(read)).buffered(AT_ONCE).collect::<Vec<_>>().await {
             match read {

@@ -97,14 +97,11 @@ struct BrokerInspection<'a> {
 impl BrokerInspection<'_> {
     async fn inspect(&self, id: NodeId, broker: &BrokerPresence) -> (MachineFacts, Option<(BrokerFile, BrokerLogs)>) {
         let listener = broker.endpoints.get(&self.setup.file.brokers.inter_broker_listener);
-        let registered = listener.and_then(|it| it.host.as_deref());
-        let host = match BrokerHost::read(&self.setup.file, id, registered).await {
+        let host = match BrokerHost::read(&self.setup.file, id).await {
             Ok(host) => host,
             Err(failure) => {
-                return (
-                    MachineFacts::new(registered.unwrap_or("unknown"), Some(id)).with(describe_failure(&failure)),
-                    None,
-                );
+                let host = self.setup.file.brokers.host_of(id).unwrap_or("unknown");
+                return (MachineFacts::new(host, Some(id)).with(describe_failure(&failure)), None);
             }
         };
         let dynamic = self.facts.image.as_ref().map(|image| needed_at_start(image, id)).unwrap_or_default();

@@ -30,7 +30,7 @@ use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
-use self::command::Target;
+use self::command::BrokerCommands;
 use self::pace::Pace;
 use self::step::{Step, next_step};
 pub(crate) use self::waits::Waits;
@@ -347,12 +347,11 @@ impl<'a> Roll<'a> {
         let before: BeforeRestart = self.controllers.ask(&Request::BeforeRestart { broker: id.0 }).await?;
         let (old, restarter) = match &self.access {
             BrokerAccess::Commands { config, restart } => {
-                let target = Target::new(id, &before);
-                target.insert(restart)?;
-                (target.read_config(config).await?, Restarter::Command(target, restart.clone()))
+                let commands = BrokerCommands::new(id, config, restart);
+                (commands.read_config().await?, Restarter::Command(commands))
             }
             BrokerAccess::Machines(file) => {
-                let host = BrokerHost::read(file, id, before.host.as_deref()).await?;
+                let host = BrokerHost::read(file, id).await?;
                 (host.config().clone(), Restarter::Machine(Box::new(host), file))
             }
         };
@@ -430,7 +429,7 @@ struct Ready<'a> {
 }
 
 enum Restarter<'a> {
-    Command(Target, String),
+    Command(BrokerCommands),
     Machine(Box<BrokerHost<'a>>, &'a MigrationFile),
 }
 
@@ -444,7 +443,7 @@ impl Ready<'_> {
 
     async fn restart(&self) -> Result<(), Failure> {
         match &self.restarter {
-            Restarter::Command(target, command) => target.restart(command, &self.new).await,
+            Restarter::Command(commands) => commands.restart(&self.new).await,
             Restarter::Machine(host, _) => host.restart_in_kraft_mode(&self.new).await,
         }
     }

@@ -73,9 +73,8 @@ pub(crate) struct Brokers {
     pub(crate) config: String,
     /// The name of their systemd service, likewise.
     pub(crate) service: Option<String>,
-    /// The machines of those that `reach` does not find by the host at which other brokers do, by id.
-    #[serde(default)]
-    pub(crate) hosts: BTreeMap<String, String>,
+    /// Each one's machine, by id. No other machine is ever reached for a broker.
+    pub(crate) hosts: BTreeMap<i32, String>,
     /// The folder of the release that they will run.
     pub(crate) release: String,
     /// Whether they get migration settings first. Then the controllers have no relays.
@@ -95,6 +94,12 @@ pub(crate) enum Port {
     Own,
     /// The first of those for clients.
     Clients,
+}
+
+impl Brokers {
+    pub(crate) fn host_of(&self, id: NodeId) -> Option<&str> {
+        self.hosts.get(&id.0).map(String::as_str)
+    }
 }
 
 impl Controllers {
@@ -290,6 +295,7 @@ impl MigrationFile {
             .iter()
             .map(|(name, protocol)| format!("{} = {}", quoted(name), quoted(protocol)))
             .collect();
+        let machines: String = brokers.hosts.iter().map(|(id, host)| format!("{id} = {}\n", quoted(host))).collect();
         let settings: String =
             self.settings().map(|(key, value)| format!("{} = {}\n", quoted(key), quoted(&value))).collect();
         format!(
@@ -324,6 +330,9 @@ config = {}
 # The controllers stand in for these.
 listeners = {{ {} }}
 
+# Each broker's machine, as `reach` finds it. Passwords are sent there, so all of these must be yours.
+[brokers.hosts]
+{machines}
 # Each controller gets these too. {{host}} stands for its machine, and {{secrets}}/NAME for its copy of that file.
 [settings]
 {settings}",
@@ -370,7 +379,7 @@ pub(crate) mod tests {
             brokers: Brokers {
                 config: "/etc/kafka/server.properties".into(),
                 service: Some("kafka".into()),
-                hosts: BTreeMap::new(),
+                hosts: [(2, "b2".into()), (10, "b10".into())].into(),
                 release: "/opt/kafka_2.13-4.4.0".into(),
                 migration_mode: false,
                 inter_broker_listener: "INTERNAL".into(),
@@ -402,6 +411,7 @@ pub(crate) mod tests {
             ("\"ssh {host} sudo", "\"ssh sudo", "reach"),
             ("service = \"kafka", "service = \"a; b", "brokers.service"),
             ("[settings]", "[commands]\nstop_broker = \"x\"\n[settings]", "give all of stop_broker"),
+            ("\n10 = ", "\nten = ", "line 36"),
             ("9090", "65533", "controllers.first_port"),
             ("first_id", "frist_id", "line 13: unknown field `frist_id`"),
             ("\"INTERNAL\" = ", "\"OTHER\" = ", "it lacks INTERNAL"),

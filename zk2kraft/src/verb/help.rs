@@ -15,7 +15,7 @@ const EXAMPLES: [&str; 27] = [
     "step start-controllers",
     "step controller zk2kraft-3000.properties",
     "step go --dry-run",
-    "step roll --config 'ssh {host} cat server.properties' --restart './restart.sh {broker}'",
+    "step roll --config 'ssh kafka{broker} cat server.properties' --restart './restart.sh {broker}'",
     "step next --broker-config server.properties --write kraft.properties",
     "step wait --broker 1",
     "step verify",

@@ -135,6 +135,7 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
     draft.add_shared_settings(&facts.brokers, args.migration_mode);
     draft.add_own_users(&folder.secret_lines()?, fresh_digits)?;
     file.cluster = summary.cluster_id;
+    file.brokers.hosts = find_machines(&facts, &file.brokers.inter_broker_listener);
     avoid_brokers(&mut file.controllers, &facts, &host);
     let missing = save(&draft, &mut file, folder)?;
     folder.create(&file)?;
@@ -145,9 +146,14 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
             "not every broker could be asked for its settings: `zk2kraft check` says why, and compares them".to_owned(),
         );
     }
+    let machines: Vec<_> = file.brokers.hosts.iter().map(|(id, host)| format!("{id} on {host}")).collect();
     let outcome = Outcome::done()
         .say(format!("read {host}:{}, and asked {asked} of {}", machine.config_path, counted(all, "broker")))
-        .say(format!("wrote {FILE_NAME} and secrets/ for cluster {}; keep a copy of both", file.cluster));
+        .say(format!("wrote {FILE_NAME} and secrets/ for cluster {}; keep a copy of both", file.cluster))
+        .say(format!(
+            "the brokers' machines will get passwords, so make sure that they are yours: {}",
+            machines.join(", ")
+        ));
     let lines = draft
         .notes
         .iter()
@@ -159,6 +165,7 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
     Ok(outcome
         .field("cluster_id", &file.cluster)
         .field("brokers_asked", asked)
+        .field("broker_hosts", &file.brokers.hosts)
         .field("notes", &draft.notes)
         .field("missing", &missing))
 }
@@ -224,6 +231,13 @@ async fn ask_brokers(
     let (controllers, security) =
         (describe_controllers(&quorum).map_err(unusable)?, read_client_security(&quorum).map_err(unusable)?);
     gather_from_brokers(zookeeper, &controllers, &security).await
+}
+
+/// The hosts that the brokers have registered. If any broker has accepted the controllers' login, those that have not are left to the operator.
+fn find_machines(facts: &Facts, listener: &str) -> BTreeMap<i32, String> {
+    let asked = &facts.brokers.settings;
+    let believed = facts.zookeeper.registrations.iter().filter(|(id, _)| asked.is_empty() || asked.contains_key(id));
+    believed.filter_map(|(id, broker)| Some((id.0, broker.endpoints.get(listener)?.host.clone()?))).collect()
 }
 
 /// Chooses ids and ports that no broker has.

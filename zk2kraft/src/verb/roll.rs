@@ -15,8 +15,8 @@ use crate::roll::{BrokerAccess, Roll, RollOrder};
 pub struct Args {
     #[command(flatten)]
     pub(super) controllers: ControllersArgs,
-    /// A command that prints a broker's present configuration file. {broker}, {host} and {rack} stand for the broker's
-    /// id, its host and its rack. By default zk2kraft.toml says how brokers are read and restarted
+    /// A command that prints a broker's present configuration file. {broker} stands for the broker's id.
+    /// By default zk2kraft.toml says how brokers are read and restarted
     #[arg(long, value_name = "COMMAND", requires = "restart")]
     config: Option<String>,
     /// A command that restarts a broker in KRaft mode. It gets the new configuration file as its standard input, and

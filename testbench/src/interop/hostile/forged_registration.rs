@@ -1,4 +1,4 @@
-//! A client of an open ZooKeeper registers a broker, to get the operator's password, shell or terminal.
+//! A client of an open ZooKeeper registers a broker, to get the operator's password, shell or terminal, or a visit to its own machine.
 
 use std::process::Command;
 
@@ -8,7 +8,7 @@ use store_zk::client::{ZkAcl, ZkOp};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::harness::{Cluster, Run, Setup};
+use crate::harness::{Cluster, Machines, Run, Setup};
 use crate::interop::controllers_login::openssl;
 use crate::interop::lab::port;
 use crate::kafka::Properties;
@@ -19,10 +19,12 @@ const SASL_HANDSHAKE: [u8; 2] = [0, 17];
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     // With Kafka's default, the verbs need no file for the controllers.
-    let cluster = Cluster::start(run, Setup::brokers(1).broker_setting("log.index.size.max.bytes", "10485760")).await?;
+    let mut cluster =
+        Cluster::start(run, Setup::brokers(1).broker_setting("log.index.size.max.bytes", "10485760")).await?;
     cluster.fill_topic("orders", &[&[0]], 10).await?;
     ask_for_password(&cluster).await?;
     inject_commands(&cluster).await?;
+    attract_operator(&mut cluster).await?;
     cluster.check_works().await
 }
 
@@ -33,15 +35,45 @@ pub(super) async fn while_registered(
     rack: Option<&str>,
     work: impl AsyncFnOnce() -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let endpoints: Vec<_> = listeners.iter().map(|(name, _, port)| format!("{name}://127.0.0.1:{port}")).collect();
+    register(cluster, "127.0.0.1", listeners, rack).await?;
+    work().await?;
+    cluster.zookeeper.write(vec![ZkOp::delete(ZNODE, None)]).await
+}
+
+async fn register(
+    cluster: &Cluster<'_>,
+    host: &str,
+    listeners: &[(&str, &str, u16)],
+    rack: Option<&str>,
+) -> Result<(), Failure> {
+    let endpoints: Vec<_> = listeners.iter().map(|(name, _, port)| format!("{name}://{host}:{port}")).collect();
     let protocols: serde_json::Map<_, _> =
         listeners.iter().map(|(name, it, _)| ((*name).to_owned(), json!(it))).collect();
     let registration = json!({
         "version": 5, "jmx_port": -1, "features": {}, "timestamp": "1", "rack": rack, "host": null, "port": -1,
         "endpoints": endpoints, "listener_security_protocol_map": protocols,
     });
-    cluster.zookeeper.write(vec![ZkOp::create(ZNODE, registration.to_string(), ZkAcl::world_all())]).await?;
-    work().await?;
+    cluster.zookeeper.write(vec![ZkOp::create(ZNODE, registration.to_string(), ZkAcl::world_all())]).await
+}
+
+/// The verbs send passwords to a broker's machine, so a registration must not decide which that is.
+async fn attract_operator(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+    const STRANGER: &str = "127.0.0.99";
+    let (run, file) = (cluster.run, cluster.brokers[0].zookeeper_mode_file());
+    register(cluster, STRANGER, &[("PLAINTEXT", "PLAINTEXT", port()?)], None).await?;
+    let mut machines = Machines::new(run).await?;
+    machines.init(cluster, &file).await?;
+    machines.edit_file("env HOST={host}", &format!("echo {{host}} >> {}/reached; env", run.folder.display()))?;
+    let check = machines.operator.run(&["check", "--rehearse=false"]).await?;
+    let reached = run.shell("sort -u reached | xargs")?;
+    let is_spared = reached.contains("127.0.0.1 ") && !reached.contains(STRANGER);
+    run.check(
+        "`check` reaches no machine that only a znode names",
+        is_spared,
+        format_args!("it reached {}", reached.trim()),
+    );
+    let is_refused = check.was_refused() && check.text.contains("names no machine for broker 77");
+    run.check("that broker is a blocker", is_refused, check);
     cluster.zookeeper.write(vec![ZkOp::delete(ZNODE, None)]).await
 }
 
