@@ -32,6 +32,6 @@ pub(crate) async fn migrate(config: &Path, data_dir: PathBuf) -> Result<StatusRe
 async fn main() -> Result<(), Failure> {
     let [config, data_dir] = [1, 2].map(|at| std::env::args().nth(at).map(PathBuf::from).unwrap_or_default());
     let report = migrate(&config, data_dir).await?;
-    println!("{}: {} topics, {} partitions", report.driver_state, report.topics, report.partitions);
+    println!("{}: {} topics, {} partitions", report.migration_state, report.topics, report.partitions);
     Ok(())
 }

@@ -78,32 +78,32 @@ pub fn read(files: &[PathBuf]) -> Result<Vec<Entry>, Failure> {
     Ok(entries.into_values().collect())
 }
 
-/// The command behind a request, without any value that could be a secret; `None` if it is not recorded.
+/// A request in words, without any value that could be a secret; `None` if it is not recorded.
 fn command(request: &Request) -> Option<String> {
-    let flag = |is_set: bool, name: &str| if is_set { format!(" --{name}") } else { String::new() };
+    let flag = |is_set: bool, name: &str| if is_set { format!(", {name}") } else { String::new() };
     Some(match request {
         Request::Go { order } => {
-            let without: String = order.without.iter().map(|id| format!(" --without-broker {id}")).collect();
-            format!("go{}{without}", flag(order.trial_seconds.is_some(), "trial"))
+            let without: String = order.without.iter().map(|id| format!(", without broker {id}")).collect();
+            format!("take over{}{without}", flag(order.trial_seconds.is_some(), "on trial"))
         }
         Request::AllowRestart { question, .. } => format!(
             "restart{}{}{}",
-            flag(question.despite_partitions, "despite-partitions"),
-            flag(question.despite_listeners, "despite-listeners"),
-            flag(question.despite_loss, "despite-loss")
+            flag(question.despite_partitions, "despite partitions"),
+            flag(question.despite_listeners, "despite listeners"),
+            flag(question.despite_loss, "despite loss")
         ),
-        Request::Finalize { despite_brokers } => format!("finalize{}", flag(*despite_brokers, "despite-brokers")),
+        Request::Finalize { despite_brokers } => format!("finalize{}", flag(*despite_brokers, "despite brokers")),
         Request::Rollback { dry_run: false, despite_brokers, .. } => {
-            format!("rollback{}", flag(*despite_brokers, "despite-brokers"))
+            format!("rollback{}", flag(*despite_brokers, "despite brokers"))
         }
         Request::HandOver { dry_run: false, release, despite_brokers } => {
-            format!("hand-over --to {release}{}", flag(*despite_brokers, "despite-brokers"))
+            format!("hand over to Kafka {release}{}", flag(*despite_brokers, "despite brokers"))
         }
-        Request::CallOffHandOver => "hand-over --undo".to_owned(),
-        Request::Mend => "verify --mend".to_owned(),
-        Request::AddVoter { id, .. } => format!("voter add {id}"),
-        Request::RemoveVoter { id } => format!("voter remove {id}"),
-        Request::Verify { show_secrets: true, .. } => "verify --show-secrets".to_owned(),
+        Request::CallOffHandOver => "call off the hand-over".to_owned(),
+        Request::Mend => "mend ZooKeeper".to_owned(),
+        Request::AddVoter { id, .. } => format!("add voter {id}"),
+        Request::RemoveVoter { id } => format!("remove voter {id}"),
+        Request::Verify { show_secrets: true, .. } => "verify, with secrets".to_owned(),
         // The installed program does not have these.
         #[cfg(feature = "test-requests")]
         Request::Change { .. } | Request::Random { .. } => return None,
@@ -180,7 +180,7 @@ mod on_files {
     #[test]
     fn a_comparison_is_recorded_if_it_shows_secrets() {
         let recorded = |show_secrets| command(&Request::Verify { differences_max: 9, show_secrets });
-        assert_eq!((recorded(false), recorded(true)), (None, Some("verify --show-secrets".to_owned())));
+        assert_eq!((recorded(false), recorded(true)), (None, Some("verify, with secrets".to_owned())));
     }
 
     #[tokio::test]
@@ -189,7 +189,7 @@ mod on_files {
         let files = [file_in(dir.path())];
         fs::write(&files[0], r#"{"at_ms":17,"oper"#).unwrap();
         let results = || read(&files).unwrap().into_iter().map(|it| (it.command, it.result)).collect::<Vec<_>>();
-        let command = || "finalize --despite-brokers".to_owned();
+        let command = || "finalize, despite brokers".to_owned();
         let work = async {
             assert_eq!(results(), [(command(), None)]);
             Err::<(), _>(Failure::blocked("not yet"))

@@ -16,7 +16,7 @@ use migration::gate::{GateError, LogPhase};
 use crate::change::{Change, Ground, decide, with_all_brokers};
 use crate::control::ChangesMade;
 use crate::directory::fresh::fresh_uuid;
-use crate::failure::Failure;
+use crate::failure::{Action, Failure};
 
 /// The epoch in which this controller may append, provided that the log may be changed.
 pub(crate) async fn ready(log: &dyn MetadataLog) -> Result<KRaftLeaderEpoch, Failure> {
@@ -31,7 +31,7 @@ pub(crate) async fn ready(log: &dyn MetadataLog) -> Result<KRaftLeaderEpoch, Fai
         LogPhase::None | LogPhase::Migration | LogPhase::PostMigration => Ok(leader.epoch),
         LogPhase::Empty | LogPhase::PreMigration => Err(Failure::blocked("no change can be made yet")
             .why("ZooKeeper's metadata is not copied yet, and the brokers' controller is still the one in ZooKeeper")
-            .next("wait until `status` shows MIGRATION")),
+            .next_by(Action::ShowStatus, "wait until the log is in state MIGRATION")),
     }
 }
 
@@ -47,8 +47,8 @@ pub(crate) struct Rules {
 pub(crate) fn held_back(error: GateError) -> Failure {
     let failure = Failure::blocked("no change can be made now").why(error.to_string());
     match error {
-        GateError::Refused { .. } => failure.next("wait until `status` shows MIGRATION"),
-        _ => failure.next("`status` shows why ZooKeeper is behind; try again when it has caught up"),
+        GateError::Refused { .. } => failure.next_by(Action::ShowStatus, "wait until the log is in state MIGRATION"),
+        _ => failure.next_by(Action::ShowStatus, "see why ZooKeeper is behind, and try again when it has caught up"),
     }
 }
 
@@ -84,7 +84,7 @@ fn refused(refused: Refused) -> Failure {
         KafkaError::TopicAlreadyExists | KafkaError::InvalidTopicException => "choose another name",
         KafkaError::InvalidReplicationFactor
         | KafkaError::InvalidReplicaAssignment
-        | KafkaError::BrokerIdNotRegistered => "name brokers that are registered: `status` lists them",
+        | KafkaError::BrokerIdNotRegistered => "name brokers that are registered",
         KafkaError::ElectionNotNeeded => "there is nothing to do",
         KafkaError::PreferredLeaderNotAvailable | KafkaError::EligibleLeadersNotAvailable => {
             "start its broker and wait until it has caught up, then try again"
@@ -104,7 +104,9 @@ fn not_written(why: NotWritten) -> Failure {
         NotWritten::Log(error) => not_made(error),
         NotWritten::Closed => closed(),
         NotWritten::NotLeading | NotWritten::InDoubt | NotWritten::Undecided(_) | NotWritten::Overtaken => {
-            Failure::failed("the change was not made").because(&why).next("`status` shows the leader; try again there")
+            Failure::failed("the change was not made")
+                .because(&why)
+                .next_by(Action::ShowStatus, "find the leader, and try again there")
         }
     }
 }
@@ -122,9 +124,9 @@ pub(crate) fn not_made(error: Error) -> Failure {
     if unknown {
         failure
             .while_doing("it is not known whether the change was made")
-            .next("check whether it is there before you try again: `status` shows where the log ends")
+            .next("check whether it is there before you try again")
     } else {
-        failure.while_doing("the change was not made").next("see `status` for the reason, then try again")
+        failure.while_doing("the change was not made").next_by(Action::ShowStatus, "try again once you know the reason")
     }
 }
 
@@ -186,7 +188,7 @@ pub(crate) mod tests {
         assert!(log.image().topics().id("orders").is_some());
         let refused = make_past(&gate, &log, &create("orders")).await.unwrap_err();
         assert!(refused.to_string().contains("orders"), "{refused}");
-        assert_eq!(refused.into_fields()["kafka_error"], "TOPIC_ALREADY_EXISTS");
+        assert_eq!(refused.details()["kafka_error"], "TOPIC_ALREADY_EXISTS");
         assert_eq!(log.end().await.unwrap().end_offset.0, made.last_offset + 1, "nothing of it was written");
     }
 

@@ -25,7 +25,8 @@ impl FinalizationCheck for EndConditions {
             return cannot_ask(&image).filter(|_| !despite_brokers).into_iter().collect();
         };
         let mut objections = settings.blockers(&*self.log, despite_brokers).await;
-        objections.extend(restarts.compare_end_offsets(&image).await.objection(despite_brokers));
+        objections
+            .extend(restarts.compare_end_offsets(&image).await.check(despite_brokers).err().map(|it| it.to_string()));
         objections
     }
 }

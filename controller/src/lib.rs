@@ -6,12 +6,13 @@
 //! - [`control`] is how other processes talk to a running controller, and [`change`] has the changes that they can ask
 //!   for;
 //! - [`audit`] records which operator asked for which step;
-//! - [`monitoring`] answers Prometheus and health checks;
+//! - [`MonitoringServer`] answers Prometheus and health checks;
 //! - [`roll`] finds which broker may be restarted into KRaft mode;
 //! - [`hand_over`] hands a cluster over to Apache Kafka's own controllers;
 //! - [`LogOnDisk`] reads the directory while no process holds it;
-//! - [`failure`] is how all of it reports what went wrong;
-//! - [`words`] is wording that reports share.
+//! - [`failure`] is how all of it reports what went wrong.
+//!
+//! It prints nothing, and knows no command line: where an operator has to ask for something, it names a [`failure::Action`].
 
 mod assigned;
 pub mod audit;
@@ -35,10 +36,9 @@ mod random_changes;
 mod report;
 pub mod roll;
 mod rollback;
-mod serve;
 mod settings;
 mod takeover;
-pub mod words;
+mod zookeeper_store;
 
 pub use self::before::look::{ClusterSummary, look_first, look_if_reachable};
 pub use self::before::secret::secret_of;
@@ -49,13 +49,13 @@ pub use self::directory::at_rest::LogAtRest;
 pub use self::directory::data_dir::{DataDir, DirectoryHold, create_private_dir, not_running, who_holds};
 pub use self::directory::fresh::{fresh_bytes, fresh_uuid};
 pub use self::directory::on_disk::{LogOnDisk, PARTITION_DIR, is_torn_end};
-pub use self::hand_over::quorum_seal::{HandOverOptions, HandOverReport};
 pub use self::interceptor::Interceptor;
 pub use self::options::{ControllerOptions, ServeBrokers};
-pub use self::process::{Controller, check_topic_config, zk_store};
+pub use self::process::{Controller, GoReport, HandOverOptions, HandOverReport, MonitoringServer, rollback_on_disk};
 pub use self::quorum::{MemberReport, QuorumReport, SILENT_MS};
 #[cfg(feature = "test-requests")]
 pub use self::random_changes::random_changes_need;
+pub use self::report::by_name::NOT_RUNNING;
 pub use self::report::health::HealthReport;
 pub use self::report::measured::CopyTimes;
 pub use self::report::modes::BrokerModes;
@@ -65,11 +65,11 @@ pub use self::report::tool_requests::IgnoredRequestReport;
 pub use self::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, DifferenceReport, FamilyReport, FinalizeChecks,
     FinalizeReport, GateReport, HeldBackReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport,
-    peak_resident_bytes, peak_resident_bytes_of, sentence,
+    peak_resident_bytes, peak_resident_bytes_of,
 };
 pub use self::rollback::another_try::set_aside;
 pub use self::rollback::report::{RollbackReport, RollbackStep};
 pub use self::rollback::seal::{ROLLBACK_FILE, Seal};
-pub use self::rollback::{Ending, RollbackOrder, nothing_to_roll_back, rollback_for_others, rollback_on_disk, sealed};
+pub use self::rollback::{Ending, RollbackOrder, nothing_to_roll_back, rollback_for_others, sealed};
 pub use self::takeover::GoOrder;
-pub use self::takeover::go::GoReport;
+pub use self::zookeeper_store::{check_topic_config, zk_store};

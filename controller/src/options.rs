@@ -16,7 +16,7 @@ use store_zk::client::config::ZkSettings;
 use crate::DataDir;
 use crate::hand_over::Successor;
 use crate::interceptor::Interceptor;
-use crate::process::enabled;
+use crate::zookeeper_store::enabled;
 
 /// The options of a controller, besides its directory.
 #[derive(Clone)]

@@ -12,9 +12,7 @@ use store_kraft::{QuorumLog, QuorumMember, QuorumSeal, QuorumStatus};
 use tokio::time::timeout;
 
 use crate::directory::data_dir::DataDir;
-use crate::failure::Failure;
-use crate::hand_over::HandedOver;
-use crate::process::Controller;
+use crate::failure::{Action, Failure};
 
 /// How long a command waits for a leader: as long as at the gate.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
@@ -100,18 +98,8 @@ impl QuorumReport {
     }
 }
 
-impl Controller {
-    /// Why no controller is active on a sealed log; `None` if one may be.
-    pub(crate) fn why_sealed(&self) -> Option<String> {
-        // The only member of a quorum records a rollback in its directory, not in the log.
-        let seal = if self.giving_back.has_begun() { QuorumSeal::RollbackBegun } else { self.log.seal()? };
-        let is_taken_back = || HandedOver::read(&self.data_dir.path).ok().flatten().is_some_and(|it| it.taken_back);
-        describe_seal(seal, seal == QuorumSeal::HandedOver && is_taken_back())
-    }
-}
-
-/// What a seal means for the operator. `is_taken_back`: `hand-over --undo` was run in this controller's directory.
-fn describe_seal(seal: QuorumSeal, is_taken_back: bool) -> Option<String> {
+/// What a seal means for the operator. `is_taken_back`: this controller's directory was taken back.
+pub(crate) fn describe_seal(seal: QuorumSeal, is_taken_back: bool) -> Option<String> {
     let why = match seal {
         QuorumSeal::HandOverUndone => return None,
         QuorumSeal::RollbackBegun => {
@@ -125,7 +113,7 @@ fn describe_seal(seal: QuorumSeal, is_taken_back: bool) -> Option<String> {
         QuorumSeal::RolledBack => "rolled back: the brokers have their own controller again",
         QuorumSeal::HandOverBegun => {
             "a hand-over to Apache Kafka's controllers was begun and is not done, so the cluster has no active \
-             controller: run `step hand-over` again to finish it, or call it off with `step hand-over --undo`"
+             controller"
         }
         QuorumSeal::HandedOver => "handed over: Apache Kafka's controllers go on with this log",
     };
@@ -208,12 +196,12 @@ pub(crate) fn members_unchanged(error: Error) -> Failure {
     if outcome == Outcome::Unknown {
         return failure
             .while_doing("it is not known whether the members were changed")
-            .next("`status` shows the members; run the same command again if it did not happen");
+            .next_by(Action::ShowStatus, "look at the members, and run the same command again if it did not happen");
     }
     let failure = failure.while_doing("the members of the quorum were not changed");
     match kind {
         ErrorKind::ControllerFenced => failure.next("run this on the controller that leads"),
-        ErrorKind::Conflict => failure.next("`status` shows the members"),
+        ErrorKind::Conflict => failure.next_by(Action::ShowStatus, "look at the members"),
         ErrorKind::Unavailable => failure.next(
             "start that controller first, with a new directory, its address in zk2kraft.quorum.listener, and \
              the present voters in zk2kraft.quorum.voters; then run this again",

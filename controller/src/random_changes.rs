@@ -175,7 +175,7 @@ impl Source {
         self.image.replay_all(&change).map_err(|error| {
             Failure::failed("the next random change does not fit this metadata")
                 .because(&error)
-                .next("try another --seed, and report this one")
+                .next("try another seed, and report this one")
         })?;
         let expected = self.end;
         self.end = expected.plus(i64::try_from(change.len()).unwrap_or(i64::MAX));

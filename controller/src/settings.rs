@@ -16,6 +16,7 @@ use broker_service::channel::{
 use checks::{BrokerMode, Code, ControllerFacts, Facts, Finding, Severity, Stage, check, grouped};
 use futures::future::join_all;
 use kafka_config::cluster_settings::ClusterSettings;
+use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, MetadataImage};
 use migration::gate::LogPhase;
@@ -23,9 +24,8 @@ use migration::propagate::{ControllerMode, Receiver};
 use store_kraft::QuorumLog;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::failure::{Failure, refuse};
+use crate::failure::{Action, Failure, Remedy, refuse};
 use crate::options::ServeBrokers;
-use crate::process::Controller;
 
 /// How often the leader looks for brokers that were restarted.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -124,6 +124,55 @@ impl SettingsCheck {
         blockers
     }
 
+    /// Compares with the brokers in `/brokers/ids`, so that a takeover is refused at once and with all lines to add. A
+    /// broker that does not answer is left to the probe, which holds the claim back.
+    ///
+    /// # Errors
+    /// Blocked: a broker or another controller has other settings, or hidden ones can't be compared.
+    pub(crate) async fn check_for_takeover(
+        &self,
+        brokers: &BTreeMap<NodeId, BrokerPresence>,
+        log: &dyn QuorumLog,
+    ) -> Result<(), Failure> {
+        const REFUSED: &str = "the brokers can't be taken over with the controllers' settings, and nothing was written";
+        let asked = brokers.iter().filter_map(|(id, broker)| {
+            let address = broker.endpoints.get(&self.inter_broker_listener)?;
+            Some(async move { (*id, describe_broker(address, *id, &self.security).await) })
+        });
+        let mut facts = self.facts_for_takeover();
+        join_all(asked).await.into_iter().for_each(|(id, answer)| facts.brokers.add_answer(id, answer));
+        let mut found = check(Stage::Takeover, &facts);
+        found.retain(|it| it.severity == Severity::Blocker);
+        refuse(&found, REFUSED).map_err(|failure| {
+            failure.next("restart the controllers if you have changed their file, then run the same command again")
+        })?;
+        let others = odd_controllers(log);
+        if !others.is_empty() {
+            return Err(Failure::blocked(REFUSED).whys(others).next("restart those, then run the same command again"));
+        }
+        Ok(())
+    }
+
+    /// The differences that the last comparison found, without asking any broker.
+    pub(crate) fn differences(&self) -> Vec<String> {
+        let mut found = self.found().differences.clone();
+        found.retain(|finding| finding.severity == Severity::Blocker);
+        sentences(&found)
+    }
+
+    /// What it found that would have kept a broker from being taken over.
+    pub(crate) fn objections(&self) -> Vec<String> {
+        sentences(&self.found().objections)
+    }
+
+    /// The way past brokers that it could not ask, if there were any.
+    pub(crate) fn remedy_for_silence(&self, image: &MetadataImage) -> Option<Remedy> {
+        let is_silent = self.found().differences.iter().any(|it| it.code == Code::BrokerNotAsked);
+        (is_silent || !none_to_compare_with(image).is_empty()).then(|| {
+            Remedy::by(Action::SkipBrokers, "if brokers can't be made to answer, go on without their settings")
+        })
+    }
+
     /// Keeps comparing while this controller leads. Runs until it is dropped.
     pub(crate) async fn watch(self: Arc<Self>, log: Arc<dyn QuorumLog>) {
         loop {
@@ -189,8 +238,7 @@ fn none_to_compare_with(image: &MetadataImage) -> Vec<Finding> {
     let is_any_running = running_brokers(image).next().is_some();
     let down = image.cluster().brokers().filter(|_| !is_any_running);
     let cause = "no broker is running, so the controllers' settings can't be compared with theirs";
-    down.map(|(id, _)| Finding::new(Code::BrokerNotAsked, id, cause, "start one, or go on with --despite-brokers"))
-        .collect()
+    down.map(|(id, _)| Finding::new(Code::BrokerNotAsked, id, cause, "start one")).collect()
 }
 
 fn mode_of(broker: &BrokerRegistration) -> BrokerMode {
@@ -216,54 +264,8 @@ fn sentences(found: &[Finding]) -> Vec<String> {
     grouped(found).iter().map(|group| format!("{}: {}\n{}", group.whom(), group.cause, group.remedy)).collect()
 }
 
-impl Controller {
-    /// Compares with the brokers in `/brokers/ids`, so that `go` refuses at once and with all lines to add. A
-    /// broker that does not answer is left to the probe, which holds the claim back.
-    ///
-    /// # Errors
-    /// Blocked: a broker or another controller has other settings, or hidden ones can't be compared.
-    pub(crate) async fn check_settings_for_go(&self) -> Result<(), Failure> {
-        const REFUSED: &str = "the brokers can't be taken over with the controllers' settings, and nothing was written";
-        let Some(settings) = &self.settings_check else { return Ok(()) };
-        let brokers = self.watch().borrow().brokers.clone();
-        let asked = brokers.iter().filter_map(|(id, broker)| {
-            let address = broker.endpoints.get(&settings.inter_broker_listener)?;
-            Some(async move { (*id, describe_broker(address, *id, &settings.security).await) })
-        });
-        let mut facts = settings.facts_for_takeover();
-        join_all(asked).await.into_iter().for_each(|(id, answer)| facts.brokers.add_answer(id, answer));
-        let mut found = check(Stage::Takeover, &facts);
-        found.retain(|it| it.severity == Severity::Blocker);
-        refuse(&found, REFUSED).map_err(|failure| {
-            failure.next("restart the controllers if you have changed their file, then run the same command again")
-        })?;
-        let others = odd_controllers(&*self.log);
-        if !others.is_empty() {
-            return Err(Failure::blocked(REFUSED).whys(others).next("restart those, then run the same command again"));
-        }
-        Ok(())
-    }
-
-    /// The differences that the last comparison found, without asking any broker.
-    pub(crate) fn setting_differences(&self) -> Vec<String> {
-        let mut found = self.settings_check.as_ref().map(|it| it.found().differences.clone()).unwrap_or_default();
-        found.retain(|finding| finding.severity == Severity::Blocker);
-        [sentences(&found), odd_controllers(&*self.log)].concat()
-    }
-
-    /// These warnings, and the differences that they don't name yet: the driver reports other controllers too, but only
-    /// during dual-write.
-    pub(crate) fn with_setting_differences(&self, mut warnings: Vec<String>) -> Vec<String> {
-        let mut differences = self.setting_differences();
-        differences.retain(|difference| !warnings.iter().any(|warning| warning.contains(difference)));
-        warnings.extend(differences);
-        warnings.extend(self.settings_check.iter().flat_map(|it| sentences(&it.found().objections)));
-        warnings
-    }
-}
-
 /// A follower compares itself only with the leader, so that one odd controller does not make all look unhealthy.
-fn odd_controllers(log: &dyn QuorumLog) -> Vec<String> {
+pub(crate) fn odd_controllers(log: &dyn QuorumLog) -> Vec<String> {
     let quorum = log.quorum();
     let is_relevant =
         |id| quorum.leader.is_some_and(|leader| [leader, quorum.own].contains(&id) || leader == quorum.own);

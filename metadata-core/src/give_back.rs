@@ -34,10 +34,11 @@ pub struct OwnLog {
 }
 
 /// What was found in ZooKeeper: the stage at which the rollback starts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum GiveBackStage {
     /// This log never took the role; at most, its controllers were provisioned.
+    #[default]
     NothingTaken,
     /// A controller of this log holds the role, and has copied nothing yet.
     RoleHeld,
@@ -54,6 +55,17 @@ pub enum GiveBackStage {
 }
 
 impl GiveBackStage {
+    /// All stages.
+    pub const ALL: [Self; 7] = [
+        Self::NothingTaken,
+        Self::RoleHeld,
+        Self::Migrating,
+        Self::ControllerLeft,
+        Self::MarkerLeft,
+        Self::EpochTooLow,
+        Self::GivenBack,
+    ];
+
     /// The name in reports.
     pub fn name(self) -> &'static str {
         match self {

@@ -69,7 +69,7 @@ async fn a_whole_controller_is_embedded_in_a_few_lines() {
     let properties = format!("zookeeper.connect={place}\npassword.encoder.secret={PASSWORD_ENCODER_SECRET}\n");
     std::fs::write(&config, properties).unwrap();
     let report = embedded::migrate(&config, folder.path().join("data")).await.unwrap();
-    assert_eq!((report.migration_state.as_str(), report.lag_records), ("MIGRATION", Some(0)));
+    assert_eq!((report.migration_state.to_string().as_str(), report.lag_records), ("MIGRATION", Some(0)));
     assert!(session.exists("/migration").await.unwrap().is_some());
 }
 

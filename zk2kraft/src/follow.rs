@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use controller::failure::{Failure, labelled_lines};
-use controller::{Controller, Ending, StatusReport, peak_resident_bytes, sentence, why_it_stopped};
+use crate::wording::labelled_lines;
+use controller::failure::Failure;
+use controller::{Controller, Ending, StatusReport, peak_resident_bytes, why_it_stopped};
 use metadata_core::error::ErrorKind;
 use metadata_core::id::NodeId;
 use metadata_core::record::{MetadataRecord, TopicRecord};
@@ -141,7 +142,7 @@ impl<'a> Narrator<'a> {
         let mut lines = Vec::new();
         if self.state != Some(status.state) {
             self.enter(status.state);
-            lines.push(format!("{}: {}", status.state, sentence(status.state, status.decision)));
+            lines.push(format!("{}: {}", status.state, crate::wording::explain_state(status.state, status.decision)));
         }
         if status.state == State::ZkMigration {
             self.copy(status);

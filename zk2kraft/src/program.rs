@@ -1,5 +1,6 @@
 //! A program of verbs: reads the command line, runs the verb, reports how it ended.
 
+use crate::wording::FailureText as _;
 use std::pin::Pin;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -100,7 +101,7 @@ fn not_parsed(error: &clap::Error, command: &Command) -> Exit {
         // Only a known verb is repeated, because any other word may be a misplaced secret.
         let typed = std::env::args_os().filter_map(|argument| argument.into_string().ok());
         let failure = failure.next("run the verb with --help");
-        Shell::new(verb_typed(command, typed), true).object(false, failure.into_fields());
+        Shell::new(verb_typed(command, typed), true).object(false, failure.to_object());
     }
     Exit::Usage
 }

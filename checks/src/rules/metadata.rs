@@ -142,7 +142,13 @@ pub(super) fn dynamic_configs(facts: &Facts) -> Vec<Finding> {
             ));
         }
     }
-    for Translated { was, becomes, change } in all_translated(image) {
+    found
+}
+
+/// Kafka 4 ignores some configs, and refuses to start with others.
+pub(super) fn configs_for_kafka_4(facts: &Facts) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for Translated { was, becomes, change } in facts.image.iter().flat_map(all_translated) {
         let name = &was.name;
         let (code, cause, remedy) = match becomes.as_slice() {
             // Only the value changes, because Kafka 4 refuses the present one.
@@ -151,10 +157,7 @@ pub(super) fn dynamic_configs(facts: &Facts) -> Vec<Finding> {
                 let cause = format!("{name} is below {least}, with which Kafka 4 brokers refuse to start");
                 (Code::TopicConfigRefused, cause, format!("set it to {least} or more with kafka-configs.sh"))
             }
-            [] => {
-                let why = change.what.trim_start_matches("left out: ");
-                (Code::ConfigGone, format!("Kafka 4 ignores {name}: {why}"), String::new())
-            }
+            [] => (Code::ConfigGone, format!("Kafka 4 ignores {name}: {}", change.what), String::new()),
             renamed => {
                 let names: Vec<_> = renamed.iter().map(|it| it.name.as_str()).collect();
                 let cause = format!("Kafka 4 ignores {name}, and has several configs in its place");

@@ -73,6 +73,7 @@ const RULES: &[(Rule, &[Stage])] = {
         (metadata::unhealthy_partitions, &[Report]),
         (metadata::too_few_replicas, &[Report]),
         (metadata::dynamic_configs, &[Report]),
+        (metadata::configs_for_kafka_4, &[HandOver, Report]),
         (broker_files::log_directories, &[Report]),
         (broker_files::unconvertible_settings, &[Report]),
         (machines::faults, &[Restart]),

@@ -29,7 +29,7 @@ const LISTS_WITHIN: Duration = Duration::from_secs(3);
 /// # Errors
 /// `Invalid`, with every reason and remedy; or ZooKeeper can't be read.
 async fn check_lists(connector: &dyn ZkConnector, settings: &ZkSettings) -> StoreResult<()> {
-    let with_steps = |failure: &Failure| [&[failure.to_string()], failure.steps()].concat().join("; ");
+    let with_steps = |failure: &Failure| format!("{failure:#}");
     let access = AccessLists::read(connector, &settings.client).await.map_err(|error| {
         let kind = error.kind();
         Error::not_applied(kind, with_steps(&unread(error)))

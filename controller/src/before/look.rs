@@ -180,7 +180,7 @@ mod tests {
             zookeeper.foreign(make.map(|node| ZkOp::create(node, data(node), ZkAcl::world_all())).collect()).unwrap();
             match look_first(&zookeeper.connector()).await {
                 Ok(seen) => assert_eq!((lost, seen.topics), ("", 0)),
-                Err(failure) => assert!(!lost.is_empty() && failure.lines().join("\n").contains(lost), "{failure}"),
+                Err(failure) => assert!(!lost.is_empty() && format!("{failure:#}").contains(lost), "{failure}"),
             }
         }
     }

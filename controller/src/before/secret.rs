@@ -216,8 +216,8 @@ mod tests {
         for (secret, reason) in [(None, "is not set"), (Some(&wrong), "can't be decrypted")] {
             let failure = check_secret(&copied, secret, &connector).await.unwrap_err();
             assert_eq!(failure.exit(), Exit::Blocked);
-            let told = failure.lines().join("\n");
-            for part in [reason, KEY, "/config/brokers/1", "next: set password.encoder.secret"] {
+            let told = format!("{failure:#}");
+            for part in [reason, KEY, "/config/brokers/1", "; set password.encoder.secret"] {
                 assert!(told.contains(part), "{part}: {told}");
             }
             assert!(!told.contains("hunter2") && !told.contains("another\""), "{told}");

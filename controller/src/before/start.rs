@@ -202,7 +202,7 @@ mod tests {
                 image,
                 &settings,
             );
-            let told = checked.err().map(|failure| (failure.exit(), failure.lines().join("\n")));
+            let told = checked.err().map(|failure| (failure.exit(), format!("{failure:#}")));
             assert_eq!(told.is_some(), line.is_some(), "{file} {listener}: {told:?}");
             if let (Some((exit, told)), Some(line)) = (told, line) {
                 assert!(exit == Exit::Blocked && told.contains(line), "{line}: {told}");
@@ -274,8 +274,8 @@ mod tests {
             assert_eq!(checked.is_err(), refused, "case {at}");
             let Err(failure) = checked else { continue };
             assert_eq!(failure.exit(), Exit::Blocked);
-            let told = failure.lines().join("\n");
-            assert!(told.contains("orders") && told.contains("next: set authorizer.class.name"), "{told}");
+            let told = format!("{failure:#}");
+            assert!(told.contains("orders") && told.contains("; set authorizer.class.name"), "{told}");
         }
     }
 }

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::place;
 use super::protocol::{ANSWER_BYTES_MAX, Answer, Progressed, Request, Sent, from_line, to_line};
 use crate::audit::operator;
-use crate::failure::Failure;
+use crate::failure::{Action, Failure, Remedy};
 
 /// A controller that sends nothing for this long hangs or is dead, because it reports every second while it works.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -28,7 +28,7 @@ pub async fn ask<T: DeserializeOwned>(
 ) -> Result<Option<T>, Failure> {
     let Some(stream) = connect(data_dir).await? else { return Ok(None) };
     let answer = ask_over(stream, request, progress).await;
-    let status = format!("check with `zk2kraft status --data-dir {}` whether it still runs", data_dir.display());
+    let status = Remedy::by(Action::ShowStatusOf(data_dir.to_owned()), "check whether it still runs");
     answer.map(Some).map_err(|broken| broken.into_failure(status))
 }
 
@@ -64,7 +64,7 @@ impl From<Failure> for NoAnswer {
 
 impl NoAnswer {
     /// The failure for an operator. `next` is what to do if the connection was lost.
-    pub fn into_failure(self, next: String) -> Failure {
+    pub fn into_failure(self, next: Remedy) -> Failure {
         match self {
             Self::Failed(failure) => failure,
             Self::Lost(reason) => {

@@ -15,7 +15,5 @@ mod tests;
 
 pub use self::client::{NoAnswer, ask, ask_over, connect, is_held};
 pub use self::place::{POINTER_FILE, SOCKET_FILE};
-pub use self::protocol::{
-    Answer, ChangesMade, Progressed, REQUEST_BYTES_MAX, Request, VERSION, failure_line, failure_of_object,
-};
+pub use self::protocol::{Answer, ChangesMade, Progressed, REQUEST_BYTES_MAX, Request, VERSION, failure_line};
 pub use self::server::{ControlServer, Handler, Reporter};

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::GoOrder;
 #[cfg(feature = "test-requests")]
 use crate::change::Change;
-use crate::failure::{Exit, Failure, Fields};
+use crate::failure::{Failure, Fields, Remedy};
 use crate::hand_over::KafkaRelease;
 use crate::roll::RollQuestion;
 
@@ -217,15 +217,24 @@ pub enum Answer {
         exit_code: u8,
         /// What was not done.
         what: String,
-        /// Reasons, next steps and other fields, as `--json` prints them.
+        /// Why.
+        reasons: Vec<String>,
+        /// The next steps.
+        remedies: Vec<Remedy>,
+        /// Values for programs.
         fields: Fields,
     },
 }
 
 impl Answer {
-    pub(super) fn failed(failure: Failure) -> Self {
-        let what = failure.what().to_owned();
-        Self::Failed { exit_code: failure.exit().code(), what, fields: failure.into_fields() }
+    pub(super) fn failed(failure: &Failure) -> Self {
+        Self::Failed {
+            exit_code: failure.exit().code(),
+            what: failure.what().to_owned(),
+            reasons: failure.reasons().to_vec(),
+            remedies: failure.remedies().to_vec(),
+            fields: failure.details().clone(),
+        }
     }
 
     /// The end of the request, or `None` while it is under way.
@@ -233,7 +242,10 @@ impl Answer {
         match self {
             Self::Working { .. } => None,
             Self::Done { result } => Some(Ok(result)),
-            Self::Failed { exit_code, what, fields } => Some(Err(failure(exit_code, what, fields))),
+            Self::Failed { exit_code, what, reasons, remedies, fields } => {
+                let failure = Failure::with_exit_code(exit_code, what).whys(reasons).fields(fields);
+                Some(Err(remedies.into_iter().fold(failure, Failure::next)))
+            }
         }
     }
 }
@@ -242,39 +254,8 @@ impl Answer {
 ///
 /// # Errors
 /// The failure's fields can't be written as JSON.
-pub fn failure_line(failure: Failure) -> Result<Vec<u8>, Failure> {
+pub fn failure_line(failure: &Failure) -> Result<Vec<u8>, Failure> {
     to_line(&Answer::failed(failure))
-}
-
-/// The failure of a verb, from the object that it has printed with `--json`.
-pub fn failure_of_object(fields: Fields) -> Failure {
-    let exit_code = fields
-        .get("exit_code")
-        .and_then(Value::as_u64)
-        .and_then(|it| it.try_into().ok())
-        .unwrap_or(Exit::Failed.code());
-    let what = fields.get("what").and_then(Value::as_str).unwrap_or("it has failed").to_owned();
-    failure(exit_code, what, fields.into_iter().filter(|(key, _)| key == "reasons" || key == "next").collect())
-}
-
-/// The failure as the controller sent it.
-fn failure(exit_code: u8, what: String, fields: Fields) -> Failure {
-    let texts = |key: &str| -> Vec<String> {
-        let list = fields.get(key).and_then(Value::as_array);
-        list.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
-    };
-    let failure = match exit_code {
-        code if code == Exit::Usage.code() => Failure::usage(what),
-        code if code == Exit::Blocked.code() => Failure::blocked(what),
-        code if code == Exit::Divergent.code() => Failure::divergent(what),
-        code if code == Exit::Damaged.code() => Failure::damaged(what),
-        _ => Failure::failed(what),
-    };
-    let failure = texts("next").into_iter().fold(failure.whys(texts("reasons")), Failure::next);
-    let rest = fields
-        .into_iter()
-        .filter(|(key, _)| !["error", "what", "exit_code", "reasons", "next"].contains(&key.as_str()));
-    failure.fields(rest)
 }
 
 /// A message and the version of the protocol.

@@ -130,7 +130,7 @@ async fn accept(
                     let busy =
                         Failure::failed("the controller is serving too many other clients").next("try again later");
                     // Written at once or not at all, so that other clients don't have to wait.
-                    if let Ok(line) = to_line(&Answer::failed(busy)) {
+                    if let Ok(line) = to_line(&Answer::failed(&busy)) {
                         drop(stream.try_write(&line));
                     }
                 }
@@ -159,7 +159,7 @@ async fn converse(stream: UnixStream, handler: &dyn Handler, audit: &AuditLog) {
         },
         // The client only checked whether the controller is running.
         Ok(None) => return,
-        Err(failure) => Answer::failed(failure),
+        Err(failure) => Answer::failed(&failure),
     };
     send(&mut writer, &answer).await;
 }
@@ -195,7 +195,7 @@ async fn answer(
     loop {
         tokio::select! {
             biased;
-            result = &mut handling => return Some(result.map_or_else(Answer::failed, |result| Answer::Done { result })),
+            result = &mut handling => return Some(result.map_or_else(|failure| Answer::failed(&failure), |result| Answer::Done { result })),
             Some(report) = reports.recv() => progress = Some(report),
             // A client sends nothing after its request, so this is the end of the connection.
             _ = reader.fill_buf() => break,

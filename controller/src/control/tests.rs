@@ -70,8 +70,7 @@ async fn a_request_is_answered_and_a_failure_arrives_as_it_was() {
     let failure = ask::<Value>(dir.path(), &verify, |_| {}).await.unwrap_err();
     assert_eq!((failure.exit(), failure.what()), (Exit::Blocked, "can't verify"));
     assert_eq!(failure.reasons(), ["one", "two"]);
-    let fields = failure.into_fields();
-    assert_eq!((&fields["next"], &fields["n"]), (&json!(["wait"]), &json!(7)));
+    assert_eq!((failure.remedies(), &failure.details()["n"]), (&["wait".into()][..], &json!(7)));
 }
 
 #[tokio::test]
@@ -227,7 +226,7 @@ fn requests_survive_the_way_and_errors_quote_no_secrets() {
         assert_eq!(from_line::<Request>(&line).unwrap(), request);
     }
     let failure = from_line::<Request>(br#"{"v":1,"ask":"change","change":{"kind":"hunter2"}}"#).unwrap_err();
-    assert!(!failure.lines().join(" ").contains("hunter2"), "{failure}");
+    assert!(!format!("{failure:#}").contains("hunter2"), "{failure}");
 }
 
 #[tokio::test]

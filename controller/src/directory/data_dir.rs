@@ -11,7 +11,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::KraftLog;
 use store_kraft::log::DirectoryLock;
 
-use crate::failure::{Failure, blocking};
+use crate::failure::{Action, Failure, blocking};
 use crate::rollback::seal::Seal;
 
 /// The name of Kafka's lock file.
@@ -129,7 +129,7 @@ impl DataDir {
         if self.cluster_id != cluster_id {
             return Err(Failure::failed(format!("{path} is the data directory of another cluster"))
                 .why(format!("it belongs to cluster {}, but ZooKeeper has cluster {cluster_id}", self.cluster_id))
-                .next("check --data-dir and --zookeeper; for a new migration use a new data directory"));
+                .next("check that path and ZooKeeper's address; for a new migration use a new data directory"));
         }
         if self.node_id != node_id {
             return Err(Failure::failed(format!("{path} is the data directory of another node"))
@@ -170,10 +170,9 @@ impl DirectoryHold {
 /// The refusal for a data directory that a process holds; `None` if no process does.
 pub fn who_holds(path: &Path) -> Option<Failure> {
     let holder = DirectoryLock::held_by(path).ok()??;
-    let path = path.display();
-    let held = Failure::blocked(format!("the data directory {path} is in use by {holder}"))
+    let held = Failure::blocked(format!("the data directory {} is in use by {holder}", path.display()))
         .why("only one process at a time can use it, and that one may just be starting or stopping")
-        .next(format!("check it with `zk2kraft status --data-dir {path}`, stop it, or try again in a moment"));
+        .next_by(Action::ShowStatusOf(path.to_owned()), "try again in a moment, stop that process, or look at it");
     Some(held)
 }
 
@@ -271,8 +270,8 @@ mod tests {
             [DataDir::read(&path).unwrap_err(), DataDir::prepare(&path, NodeId(3000), "ours", VERSION).unwrap_err()]
         {
             assert_eq!(damaged.exit(), crate::failure::Exit::Damaged);
-            let lines = damaged.lines().join("\n");
-            assert!(lines.contains("meta.properties") && lines.contains("next: "), "{lines}");
+            let lines = format!("{damaged:#}");
+            assert!(lines.contains("meta.properties") && !damaged.remedies().is_empty(), "{lines}");
         }
     }
 
@@ -285,7 +284,7 @@ mod tests {
         }
         let unread = DataDir::read(outer.path()).unwrap_err();
         assert_eq!(unread.exit(), crate::failure::Exit::Failed);
-        assert!(!unread.lines().join("\n").contains("restore"), "{unread}");
+        assert!(!format!("{unread:#}").contains("restore"), "{unread}");
         assert!(DirectoryHold::take(outer.path()).is_err());
     }
 

@@ -14,7 +14,7 @@ use metadata_core::record::{ControlRecord, VersionedRecord};
 use store_kraft::batch::Batch;
 use store_kraft::log::{Damage, Dump, DumpItem, DumpedBatch, RecordContent, SnapshotId};
 
-use crate::failure::{Failure, blocking};
+use crate::failure::{Action, Failure, blocking};
 
 /// Kafka's directory of the metadata topic's only partition.
 pub const PARTITION_DIR: &str = "__cluster_metadata-0";
@@ -129,7 +129,8 @@ fn replay(loader: &mut ImageLoader, batch: &DumpedBatch) -> Result<(), Failure> 
 
 fn contradiction(batch: &DumpedBatch) -> Failure {
     Failure::damaged(format!("{} is inconsistent at offset {}", batch.file.display(), batch.header.base_offset))
-        .next("inspect it with `tool dump-log`, and restore the data directory from a backup")
+        .next_by(Action::DumpLog(batch.file.clone()), "inspect it")
+        .next("restore the data directory from a backup")
 }
 
 /// The metadata records of a batch; none in a batch of control records.

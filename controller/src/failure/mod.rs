@@ -3,6 +3,7 @@
 mod blocking;
 mod exit;
 mod findings;
+mod remedy;
 
 use std::error::Error as StdError;
 use std::path::Path;
@@ -14,6 +15,7 @@ use store_zk::client::{ConnectError, ZkCode, ZkError};
 pub use self::blocking::blocking;
 pub use self::exit::Exit;
 pub use self::findings::refuse;
+pub use self::remedy::{Action, Remedy};
 
 /// Keys and values of a JSON object.
 pub type Fields = serde_json::Map<String, serde_json::Value>;
@@ -24,24 +26,30 @@ pub const CHECK_CREDENTIALS: &str = "check the credentials for ZooKeeper in the 
 
 /// The failure of a command.
 ///
-/// `Display` is one line: what, and why. [`Failure::lines`] has the full text for a terminal.
+/// `Display` is one line: what, and why. With `{:#}` the texts of the remedies follow.
 #[derive(Debug)]
 pub struct Failure {
     exit: Exit,
     what: String,
     reasons: Vec<String>,
-    next: Vec<String>,
+    remedies: Vec<Remedy>,
     fields: Fields,
 }
 
 impl Failure {
     fn new(exit: Exit, what: impl Into<String>) -> Self {
-        Self { exit, what: what.into(), reasons: Vec::new(), next: Vec::new(), fields: Fields::new() }
+        Self { exit, what: what.into(), reasons: Vec::new(), remedies: Vec::new(), fields: Fields::new() }
     }
 
     /// It failed ([`Exit::Failed`]). `what` names the problem, for example "can't write /var/lib/x".
     pub fn failed(what: impl Into<String>) -> Self {
         Self::new(Exit::Failed, what)
+    }
+
+    /// The failure that another process has reported with this code. An unknown one counts as [`Exit::Failed`].
+    pub fn with_exit_code(code: u8, what: impl Into<String>) -> Self {
+        let known = [Exit::Usage, Exit::Blocked, Exit::Divergent, Exit::Damaged];
+        Self::new(known.into_iter().find(|exit| exit.code() == code).unwrap_or(Exit::Failed), what)
     }
 
     /// A file could not be written.
@@ -107,12 +115,18 @@ impl Failure {
 
     /// Adds a next step.
     #[must_use]
-    pub fn next(mut self, step: impl Into<String>) -> Self {
-        self.next.push(step.into());
+    pub fn next(mut self, step: impl Into<Remedy>) -> Self {
+        self.remedies.push(step.into());
         self
     }
 
-    /// Adds a field to the object that `--json` prints.
+    /// Adds a next step that takes an action.
+    #[must_use]
+    pub fn next_by(self, action: Action, text: impl Into<String>) -> Self {
+        self.next(Remedy::by(action, text))
+    }
+
+    /// Adds a value for programs.
     #[must_use]
     pub fn field(mut self, key: &str, value: impl serde::Serialize) -> Self {
         self.fields.insert(key.to_owned(), to_value(value));
@@ -150,42 +164,14 @@ impl Failure {
     }
 
     /// The next steps.
-    pub fn steps(&self) -> &[String] {
-        &self.next
+    pub fn remedies(&self) -> &[Remedy] {
+        &self.remedies
     }
 
-    /// For a terminal: what, why, next step, a line each.
-    pub fn lines(&self) -> Vec<String> {
-        let head = match self.exit {
-            Exit::Blocked => "blocked",
-            Exit::Divergent => "divergent",
-            Exit::Damaged => "damaged",
-            Exit::Usage => "wrong usage",
-            Exit::Done | Exit::Failed => "error",
-        };
-        let mut lines = labelled_lines(&format!("{head}: "), &self.what);
-        lines.extend(self.reasons.iter().flat_map(|reason| labelled_lines("  why: ", reason)));
-        lines.extend(self.next.iter().flat_map(|step| labelled_lines("  next: ", step)));
-        lines
+    /// The fields that were added.
+    pub fn details(&self) -> &Fields {
+        &self.fields
     }
-
-    /// The fields of the object that `--json` prints, without those that every object has.
-    pub fn into_fields(self) -> Fields {
-        let error = self.to_string();
-        let mut fields = self.fields;
-        fields.insert("error".to_owned(), error.into());
-        fields.insert("what".to_owned(), self.what.into());
-        fields.insert("exit_code".to_owned(), self.exit.code().into());
-        fields.insert("reasons".to_owned(), self.reasons.into());
-        fields.insert("next".to_owned(), self.next.into());
-        fields
-    }
-}
-
-/// The lines of a text, for example a server's log: the first one after `label`, and the others indented under it.
-pub fn labelled_lines(label: &str, text: &str) -> Vec<String> {
-    let starts = std::iter::once(label).chain(std::iter::repeat("       "));
-    starts.zip(text.trim_end().split('\n')).map(|(start, line)| format!("{start}{line}")).collect()
 }
 
 impl fmt::Display for Failure {
@@ -193,6 +179,9 @@ impl fmt::Display for Failure {
         f.write_str(&self.what)?;
         if !self.reasons.is_empty() {
             write!(f, ": {}", self.reasons.join("; "))?;
+        }
+        if f.alternate() {
+            self.remedies.iter().try_for_each(|remedy| write!(f, "; {}", remedy.text))?;
         }
         Ok(())
     }
@@ -230,7 +219,7 @@ impl From<metadata_core::error::Error> for Failure {
 
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Self {
-        Self::failed(error.to_string()).next("check --zookeeper and the file of --zookeeper-config")
+        Self::failed(error.to_string()).next("check ZooKeeper's address, and the file with the settings for it")
     }
 }
 
@@ -239,7 +228,7 @@ impl From<ConnectError> for Failure {
         let failure = Self::failed("can't open a ZooKeeper session").because(&error);
         match error {
             ConnectError::Unreachable { .. } => {
-                failure.next("check that the servers run and that --zookeeper is right")
+                failure.next("check that the servers run and that their address is right")
             }
             ConnectError::NoChroot { .. } => {
                 failure.next("take the chroot from the brokers' zookeeper.connect, after the last server")
@@ -269,30 +258,6 @@ mod tests {
     use metadata_core::error::{Error, ErrorKind};
 
     use super::*;
-
-    #[test]
-    fn a_failure_says_what_why_and_the_next_step() {
-        let failure =
-            Failure::blocked("can't seed zk:2181").why("it holds brokers").why("and config\nand more").next("move");
-        assert_eq!(
-            failure.lines(),
-            [
-                "blocked: can't seed zk:2181",
-                "  why: it holds brokers",
-                "  why: and config",
-                "       and more",
-                "  next: move"
-            ]
-        );
-        assert_eq!(failure.to_string(), "can't seed zk:2181: it holds brokers; and config\nand more");
-        let fields = failure.while_doing("can't demo").field("n", 7).into_fields();
-        let expected = serde_json::json!({
-            "error": "can't demo: can't seed zk:2181; it holds brokers; and config\nand more", "exit_code": 3,
-            "what": "can't demo", "next": ["move"], "n": 7,
-            "reasons": ["can't seed zk:2181", "it holds brokers", "and config\nand more"],
-        });
-        assert_eq!(serde_json::Value::from(fields), expected);
-    }
 
     #[test]
     fn causes_are_told_once_and_in_words() {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::directory::{HandedOver, quorum_state};
 use super::successor::{KAFKA_PROPERTIES, VOTERS};
 use crate::LogOnDisk;
-use crate::failure::Failure;
+use crate::failure::{Action, Failure};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
@@ -47,7 +47,7 @@ struct Before {
 impl Before {
     fn read(directory: &Path) -> Result<Self, Failure> {
         let given = HandedOver::read(directory)?.ok_or_else(|| {
-            Failure::failed(format!("{} was not handed over", directory.display())).next("check --data-dir")
+            Failure::failed(format!("{} was not handed over", directory.display())).next("check that path")
         })?;
         let image = LogOnDisk::read(directory, Some(Offset(given.end_offset)))?.image;
         Ok(Self { directory: directory.to_owned(), given, image })
@@ -145,8 +145,10 @@ pub async fn afterwards(directory: &Path, security: &ChannelSecurity, within: Du
                     Err(reason) => {
                         Failure::failed(format!("controller {leader} leads, but the partitions can't be checked"))
                             .why(format!("no broker answers: {reason}"))
-                            .next(
-                                "check that brokers run; if they need TLS or a login, add --broker-client-config FILE",
+                            .next("check that brokers run")
+                            .next_by(
+                                Action::LogInAtBrokers,
+                                "if they need TLS or a login, name a file with those settings",
                             )
                     }
                 });

@@ -11,7 +11,7 @@ use metadata_core::id::{KRaftLeaderEpoch, Position};
 use serde::{Deserialize, Serialize};
 use store_kraft::log::FoundQuorumState;
 
-use crate::failure::Failure;
+use crate::failure::{Action, Failure};
 use crate::{DirectoryHold, LogOnDisk, audit};
 
 /// The folder for our own files after a hand-over.
@@ -82,10 +82,8 @@ impl HandedOver {
         let path = data_dir.display();
         Err(Failure::blocked(format!("no zk2kraft controller may start in {path}"))
             .why("it was handed over to Apache Kafka's controllers")
-            .next(format!(
-                "start Kafka's controller on it; as long as none has run there, `zk2kraft step hand-over --undo --data-dir \
-                 {path}` takes it back"
-            )))
+            .next("start Kafka's controller on it")
+            .next_by(Action::TakeBack(data_dir.to_owned()), "or take it back, as long as none has run there"))
     }
 
     /// Hands over a directory that no process holds. A second call changes nothing.

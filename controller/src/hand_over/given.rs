@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::directory::HandedOver;
 use super::successor::KAFKA_PROPERTIES;
-use crate::failure::Failure;
+use crate::failure::{Action, Failure};
 use crate::who_holds;
 
 /// How long controllers on this machine may take to stop and hand their directories over.
@@ -74,8 +74,7 @@ impl Given {
         );
         let by_hand = |failure: Failure, when: &str| {
             self.ours.iter().fold(failure, |failure, dir| {
-                let dir = dir.display();
-                failure.next(format!("{when} run `zk2kraft step hand-over --left-behind --data-dir {dir}`"))
+                failure.next_by(Action::HandOverLeftBehind(dir.clone()), format!("{when} hand its directory over"))
             })
         };
         if !self.is_majority() {
@@ -100,7 +99,7 @@ mod tests {
     fn failure(kafkas: usize, ours: usize) -> Option<String> {
         let dirs = |what: &str, count| (0..count).map(|number| PathBuf::from(format!("{what}-{number}"))).collect();
         let given = Given { kafkas: dirs("kafkas", kafkas), ours: dirs("ours", ours) };
-        given.check().err().map(|failure| failure.lines().join("\n"))
+        given.check().err().map(|failure| format!("{failure:#}"))
     }
 
     #[test]
@@ -116,7 +115,7 @@ mod tests {
             assert_eq!(told, starts, "{said:?}");
             let said = said.unwrap_or_default();
             assert!(said.contains(first), "{said}");
-            assert_eq!(said.matches("--left-behind").count(), ours, "{said}");
+            assert_eq!(said.matches("hand its directory over").count(), ours, "{said}");
         }
     }
 }

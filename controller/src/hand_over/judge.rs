@@ -1,10 +1,9 @@
-//! Whether Apache Kafka's controllers can take over now.
+//! Whether the hand-over to Apache Kafka's controllers is due. The rules for the cluster and the controllers' file are those of `checks`.
 
 use std::collections::BTreeSet;
 
 use broker_service::decide::authorize::Authorizer;
-use checks::{Facts, Stage, check};
-use kafka_config::kraft_mode::in_metadata::{Translated, all_translated};
+use checks::{Facts, Severity, Stage, check};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
@@ -44,9 +43,7 @@ pub fn judge(standing: &Standing<'_>) -> Judgement {
     let mut judgement = Judgement::default();
     let state = image.zk_migration_state();
     if state != ZkMigrationState::PostMigration {
-        judgement
-            .blockers
-            .push(format!("the migration is not finalized (its log is in state {state}): run `step finalize` first"));
+        judgement.blockers.push(format!("the migration is not finalized (its log is in state {state})"));
     }
     let (version, lowest) = (image.metadata_version_or_lowest(), release.lowest_metadata_version());
     if version < lowest {
@@ -98,20 +95,10 @@ fn named(mut all: Vec<String>) -> Option<String> {
     (count > 0).then(|| format!("{}{more} {verb}", all.join(", ")))
 }
 
-/// Kafka 4.x ignores some configs, and refuses to start with others.
 fn configs(image: &MetadataImage, judgement: &mut Judgement) {
-    for Translated { was, becomes, change } in all_translated(image) {
-        let name = &was.name;
-        let same = becomes.iter().find(|it| it.name == *name).and_then(|it| it.value.clone());
-        match same {
-            Some(value) => judgement.blockers.push(format!(
-                "Kafka 4 brokers refuse to start with {name} of {}: set it to {value} with kafka-configs",
-                change.resource
-            )),
-            None => judgement
-                .notes
-                .push(format!("Kafka 4 ignores {name} of {}; exported, it is {}", change.resource, change.what)),
-        }
+    for finding in check(Stage::HandOver, &Facts { image: Some(image.clone()), ..Facts::default() }) {
+        let list = if finding.severity == Severity::Blocker { &mut judgement.blockers } else { &mut judgement.notes };
+        list.push(format!("{}: {}", finding.subject, finding.sentence()));
     }
 }
 

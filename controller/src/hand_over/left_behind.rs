@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep};
 use super::ask_controllers::Asking;
 use super::directory::{HandedOver, quorum_state};
 use super::successor::{KAFKA_PROPERTIES, VOTERS};
-use crate::failure::Failure;
+use crate::failure::{Action, Failure};
 use crate::{DataDir, LogOnDisk};
 
 /// How long Kafka's controllers may take to elect a leader after their start.
@@ -37,6 +37,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// What is known of a directory that was left behind.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct LeftBehind {
+    pub(super) path: std::path::PathBuf,
     /// The id of its controller.
     pub(super) node_id: NodeId,
     /// The id of its cluster.
@@ -98,6 +99,7 @@ pub async fn may_follow(data_dir: &DataDir) -> Result<(), Failure> {
     }
     let log = LogOnDisk::read_async(&data_dir.path, None).await?;
     let left_behind = LeftBehind {
+        path: data_dir.path.clone(),
         node_id: data_dir.node_id,
         cluster_id: data_dir.cluster_id.clone(),
         end: log.end,
@@ -131,15 +133,16 @@ pub async fn may_follow(data_dir: &DataDir) -> Result<(), Failure> {
 fn judge(here: &LeftBehind, answers: &BTreeMap<NodeId, Answer>) -> Result<(), Failure> {
     let is_finalized = here.state == ZkMigrationState::PostMigration;
     let not_finalized = format!("the log here is in state {}: the migration was not finalized by then", here.state);
-    let as_before = if is_finalized {
-        "start the controller there as before; `step hand-over --to RELEASE` hands every directory over"
-    } else {
-        "start the controller there as before; `step finalize` and then `step hand-over --to RELEASE` hand every directory over"
+    let as_before = |failure: Failure, condition: &str| {
+        let failure = failure.next(format!("{condition}start the controller there as before"));
+        let failure =
+            if is_finalized { failure } else { failure.next_by(Action::Finalize, "then finalize the migration") };
+        failure.next_by(Action::HandOver, "then hand every directory over")
     };
     if answers.is_empty() {
         return match is_finalized {
             true => Ok(()),
-            false => Err(Failure::blocked("nothing was handed over").why(not_finalized).next(as_before)),
+            false => Err(as_before(Failure::blocked("nothing was handed over").why(not_finalized), "")),
         };
     }
     let mut leads = false;
@@ -162,13 +165,13 @@ fn judge(here: &LeftBehind, answers: &BTreeMap<NodeId, Answer>) -> Result<(), Fa
         .whys(told)
         .whys((!is_finalized).then_some(not_finalized));
     if answers.values().any(|answer| *answer == Answer::Ours) {
-        return Err(refused.next(as_before));
+        return Err(as_before(refused, ""));
     }
     let refused = refused.next(
         "start Kafka's controllers on the directories that were handed over, at least a majority, then run the same \
          command again",
     );
-    Err(if is_finalized { refused } else { refused.next(format!("if none was handed over, {as_before}")) })
+    Err(if is_finalized { refused } else { as_before(refused, "if none was handed over, ") })
 }
 
 /// Judges the log here by that of Kafka's leader.
@@ -196,8 +199,7 @@ fn led(here: &LeftBehind, leader: NodeId, voters: &BTreeSet<NodeId>, log: Kafkas
                 "the log here ends at offset {} in epoch {}, and Kafka's does not go on from there: Kafka would cut off what differs",
                 here.end.end_offset, here.end.epoch
             ))
-            .next("keep the directory as it is; `tool dump-log` shows the changes at its end, so that you can repeat them \
-                   with Kafka's tools")
+            .next_by(Action::DumpLog(here.path.clone()), "keep the directory as it is, and repeat the changes at its end with Kafka's tools")
             .next("format a new directory with kafka-storage for Kafka's controller there")),
         _ => Ok(()),
     }

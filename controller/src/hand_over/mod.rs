@@ -9,7 +9,7 @@
 //! - [`may_follow`] decides whether one that was left behind can be handed over as well;
 //! - [`afterwards`] waits for Kafka's controllers, and checks that the cluster is unchanged.
 //!
-//! The quorum's seal (`broker_service::hand_over`) makes every directory complete before it is handed over.
+//! The quorum's seal ([`crate::Controller::hand_over`]) makes every directory complete before it is handed over.
 
 mod afterwards;
 mod ask_controllers;
@@ -17,8 +17,8 @@ mod directory;
 mod given;
 mod judge;
 mod left_behind;
-pub(crate) mod quorum_seal;
 mod release;
+mod reopen;
 mod successor;
 
 pub use self::afterwards::{Afterwards, afterwards};
@@ -27,5 +27,6 @@ pub use self::given::Given;
 pub use self::judge::{Judgement, Standing, judge};
 pub use self::left_behind::may_follow;
 pub use self::release::KafkaRelease;
+pub(crate) use self::reopen::open_again;
 pub use self::successor::{KAFKA_PROPERTIES, Successor};
 pub(crate) use self::successor::{OwnPrincipal, find_own_principal, find_uncertified_host};

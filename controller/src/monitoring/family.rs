@@ -22,21 +22,21 @@ pub struct Family {
 
 impl Family {
     /// One value without labels, if it is known.
-    pub(super) fn gauge(name: &'static str, help: &'static str, value: Option<f64>) -> Self {
+    pub(crate) fn gauge(name: &'static str, help: &'static str, value: Option<f64>) -> Self {
         Self::labelled(name, help, value.map(|value| (Vec::new(), value)))
     }
 
     /// A value that only grows.
-    pub(super) fn counter(name: &'static str, help: &'static str, value: Option<f64>) -> Self {
+    pub(crate) fn counter(name: &'static str, help: &'static str, value: Option<f64>) -> Self {
         Self { counts: true, ..Self::gauge(name, help, value) }
     }
 
     /// The present one of several states, as the value 1 with the state as a label.
-    pub(super) fn state(name: &'static str, help: &'static str, label: &'static str, state: &str) -> Self {
+    pub(crate) fn state(name: &'static str, help: &'static str, label: &'static str, state: &str) -> Self {
         Self::labelled(name, help, [(vec![(label, state.to_owned())], 1.0)])
     }
 
-    pub(super) fn labelled(
+    pub(crate) fn labelled(
         name: &'static str,
         help: &'static str,
         values: impl IntoIterator<Item = (Vec<(&'static str, String)>, f64)>,
@@ -69,7 +69,7 @@ impl Collector for Exposed {
 }
 
 /// The metrics in the format that Prometheus reads.
-pub(super) fn exposition(families: Vec<Family>) -> Result<String, fmt::Error> {
+pub(crate) fn exposition(families: Vec<Family>) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(Exposed(families)));
     let mut text = String::new();

@@ -1,7 +1,15 @@
-//! The controller itself: what it consists of, its start and its stop.
+//! The controller itself: what it consists of, its start and its stop. Each module here has the methods for one job, and no module
+//! outside knows [`Controller`].
 
+mod hand_over;
+mod metrics;
+mod monitoring_server;
 mod operations;
+mod requests;
+mod restarts;
+mod rollback;
 mod status;
+mod takeover;
 mod wiring;
 
 use std::collections::BTreeSet;
@@ -10,26 +18,26 @@ use std::sync::Arc;
 
 use broker_service::serve::{BrokerService, Serving};
 use broker_service::write::{MetadataWriter, Turns};
-use fencing::Quorum;
-use kafka_config::definitions::ConfigDefs;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::ZkWatermark;
-use metadata_core::metadata_version::MetadataVersion;
 use migration::gate::Gate;
 use migration::{MigrationHandle, Status};
 use store_kraft::{Attended, KraftLog, QuorumLog};
+use store_zk::ZkStore;
 use store_zk::client::ZkConnector;
 use store_zk::client::config::ZkSettings;
-use store_zk::{ZkStore, ZkStoreOptions};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinHandle;
 
-use crate::before::secret::secret_of;
+pub use self::hand_over::{HandOverOptions, HandOverReport};
+pub use self::monitoring_server::MonitoringServer;
+pub use self::rollback::rollback_on_disk;
+pub use self::takeover::GoReport;
 use crate::changes::Rules;
 use crate::compare::estimate;
 use crate::directory::data_dir::{DataDir, who_holds};
-use crate::failure::Failure;
+use crate::failure::{Action, Failure};
 use crate::hand_over::{HandedOver, Successor};
 use crate::monitoring::Scrapers;
 use crate::options::ControllerOptions;
@@ -42,47 +50,8 @@ use crate::rollback::seal::Seal;
 use crate::settings::SettingsCheck;
 use crate::takeover::Verdict;
 
-/// Checks the value of a topic's config as brokers do, for imports.
-pub fn check_topic_config(name: &str, value: &str) -> Result<(), String> {
-    ConfigDefs::topic().check_value(name, value).map_err(|reason| reason.to_string())
-}
-
-/// The store of a ZooKeeper, as a controller of `quorum` sees it. Nothing is opened yet.
-pub fn zk_store(
-    connector: Arc<dyn ZkConnector>,
-    settings: &ZkSettings,
-    quorum: Arc<dyn Quorum>,
-    metadata_version: MetadataVersion,
-    deletions_share_max: Option<f64>,
-) -> ZkStore {
-    ZkStore::new(connector, store_options(settings, quorum, metadata_version, deletions_share_max))
-}
-
-fn store_options(
-    settings: &ZkSettings,
-    quorum: Arc<dyn Quorum>,
-    metadata_version: MetadataVersion,
-    deletions_share_max: Option<f64>,
-) -> ZkStoreOptions {
-    let defaults = ZkStoreOptions::of(quorum);
-    ZkStoreOptions {
-        metadata_version,
-        secret: secret_of(settings),
-        check_topic_config,
-        delete_topics: settings.delete_topics,
-        secure: settings.secure_acls,
-        deletions_share_max: deletions_share_max.unwrap_or(defaults.deletions_share_max),
-        ..defaults
-    }
-}
-
-/// This controller's migration flag: on, unless the configuration turns it off.
-pub(crate) fn enabled(settings: &ZkSettings) -> bool {
-    settings.migration_enable.unwrap_or(true)
-}
-
 /// Why a data directory was not opened. `of_several`: it belongs to one of several controllers.
-pub(crate) fn not_opened(error: Error, path: &Path, of_several: bool) -> Failure {
+fn not_opened(error: Error, path: &Path, of_several: bool) -> Failure {
     if let Some(holder) = who_holds(path) {
         return holder;
     }
@@ -94,20 +63,19 @@ pub(crate) fn not_opened(error: Error, path: &Path, of_several: bool) -> Failure
         };
         return Failure::from(error).while_doing("the controller can't start").next(step);
     }
-    let path = path.display();
-    let what_is_sound =
-        format!("`zk2kraft tool dump-log {path}` shows what is sound (for a snapshot, give it the file)");
-    let step = match error.kind() {
-        // The error says how to rebuild one of several controllers. A copy of its directory must not take part again.
-        ErrorKind::Corrupt if of_several => what_is_sound,
-        ErrorKind::Corrupt => {
-            format!(
-                "{what_is_sound}; go on with the newest sound copy, or without one as docs/cli/rollback.md says for lost directories"
-            )
-        }
-        _ => "check --data-dir".to_owned(),
-    };
-    Failure::from(error).while_doing(format!("can't open the data directory {path}")).next(step)
+    let is_corrupt = error.kind() == ErrorKind::Corrupt;
+    let failure = Failure::from(error).while_doing(format!("can't open the data directory {}", path.display()));
+    if !is_corrupt {
+        return failure.next("check that this is the right directory, and the right file for it");
+    }
+    let failure =
+        failure.next_by(Action::DumpLog(path.to_owned()), "see what is sound (for a snapshot, name its file)");
+    // The error says how to rebuild one of several controllers. A copy of its directory must not take part again.
+    match of_several {
+        true => failure,
+        false => failure
+            .next("go on with the newest sound copy, or without one as docs/cli/rollback.md says for lost directories"),
+    }
 }
 
 /// Refuses a data directory that was rolled back or handed over. `of_several`: it belongs to one of several controllers.
@@ -118,37 +86,37 @@ fn check_not_ended(path: &Path, of_several: bool) -> Result<(), Failure> {
 
 /// A running controller.
 pub struct Controller {
-    pub(crate) log: Arc<dyn QuorumLog>,
-    pub(crate) store: Arc<ZkStore>,
-    pub(crate) measured: Arc<Measured>,
-    pub(crate) handle: MigrationHandle,
-    pub(crate) chronicle: Chronicle,
+    log: Arc<dyn QuorumLog>,
+    store: Arc<ZkStore>,
+    measured: Arc<Measured>,
+    handle: MigrationHandle,
+    chronicle: Chronicle,
     tool_requests: ToolRequests,
     running: Mutex<Option<JoinHandle<metadata_core::error::Result<()>>>>,
     /// Decides what may be written now.
     gate: Gate,
     /// Lets one writer in at a time. Closed while this controller itself rolls back or hands over, and afterwards.
-    pub(crate) turns: Turns,
+    turns: Turns,
     writer: MetadataWriter,
-    pub(crate) rules: Rules,
+    rules: Rules,
     /// The brokers' listeners at which clients find this controller as if it were a broker.
-    pub(crate) found_at: BTreeSet<String>,
-    pub(crate) data_dir: DataDir,
-    pub(crate) connector: Arc<dyn ZkConnector>,
+    found_at: BTreeSet<String>,
+    data_dir: DataDir,
+    connector: Arc<dyn ZkConnector>,
     /// Everything that a rollback needs.
-    pub(crate) giving_back: GivingBack,
+    giving_back: GivingBack,
     /// How the takeover of brokers without migration settings ended; `None` if this controller can't take any over.
-    pub(crate) takeover: Option<Arc<watch::Sender<Option<Verdict>>>>,
+    takeover: Option<Arc<watch::Sender<Option<Verdict>>>>,
     /// How brokers were before their restart; `None` if this controller serves none.
-    pub(crate) restarts: Option<Arc<Restarts>>,
+    restarts: Option<Arc<Restarts>>,
     /// Compares this controller's settings with the brokers'; `None` if it serves none.
-    pub(crate) settings_check: Option<Arc<SettingsCheck>>,
+    settings_check: Option<Arc<SettingsCheck>>,
     /// Which brokers operators are about to restart.
-    pub(crate) permits: Permits,
+    permits: Permits,
     /// The clients of `/metrics` that a hand-over waits for.
-    pub(crate) scrapers: Scrapers,
+    scrapers: Scrapers,
     /// The Apache Kafka controller that would replace this one.
-    pub(crate) successor: Option<Successor>,
+    successor: Option<Successor>,
     settings: ZkSettings,
     _attended: Vec<Attended>,
     /// Answers brokers, until the controller stops.
@@ -182,7 +150,7 @@ impl Controller {
     }
 
     /// [`Self::start`] for the rollback itself: also in a directory that a rollback has sealed.
-    pub(crate) async fn open(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
+    async fn open(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
         let opened = KraftLog::open(options.log_options(&data_dir)).await;
         let log = opened.map_err(|error| not_opened(error, &data_dir.path, options.peers.is_some()))?;
         let recovery = log.recovery();
@@ -233,13 +201,13 @@ impl Controller {
     }
 
     /// The service that answers brokers, if there is one.
-    pub(crate) fn service(&self) -> Option<Arc<BrokerService>> {
+    fn service(&self) -> Option<Arc<BrokerService>> {
         let serving = self.serving.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         serving.as_ref().map(|(serving, _)| Arc::clone(&serving.service))
     }
 
     /// Stops serving brokers, and stops writing.
-    pub(crate) async fn stand_still(&self) {
+    async fn stand_still(&self) {
         self.serving.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
         self.handle.stop();
         if let Some(running) = self.running.lock().await.take() {

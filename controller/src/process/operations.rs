@@ -16,7 +16,7 @@ use crate::change::Change;
 use crate::changes::{self};
 use crate::compare::{Compared, Showing, compare};
 use crate::control::{ChangesMade, Reporter};
-use crate::failure::Failure;
+use crate::failure::{Action, Failure, Remedy};
 use crate::quorum::{QuorumReport, lead, members_unchanged};
 use crate::report::modes::BrokerModes;
 use crate::report::refusal::reasons_of;
@@ -88,7 +88,7 @@ impl Controller {
         Ok(self.quorum())
     }
 
-    pub(crate) fn quorum(&self) -> QuorumReport {
+    pub(super) fn quorum(&self) -> QuorumReport {
         QuorumReport::of(&self.log.quorum(), self.log.image().position().end_offset.0)
     }
 
@@ -120,7 +120,7 @@ impl Controller {
                 "the migration can't be finalized yet: the brokers have not shown that they work with the new \
                  controllers",
             )
-            .next("`zk2kraft step go` returns once they have, or once they have their own controller back"));
+            .next_by(Action::TakeOver, "wait until they have, or have their own controller back"));
         }
         let already = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
         let asked = self.handle.finalize(options).await;
@@ -133,7 +133,7 @@ impl Controller {
             Failure::from(error)
                 .while_doing(what)
                 .whys(reasons_of(&status))
-                .next("see `status` for the reason, and wait for DUAL_WRITE")
+                .next_by(Action::ShowStatus, "wait for DUAL_WRITE")
         })?;
         match asked {
             Finalization::Done(end) => {
@@ -151,12 +151,24 @@ impl Controller {
                 Ok(FinalizeReport { end_offset: image.position().end_offset.0, already, checked: Some(checked) })
             }
             Finalization::Refused(blockers) => {
-                Err(Failure::blocked("the migration can't be finalized yet, and dual-write goes on")
+                let failure = Failure::blocked("the migration can't be finalized yet, and dual-write goes on")
                     .whys(self.restore_warning(&self.watch().borrow()))
                     .whys(blockers.iter().map(ToString::to_string))
-                    .next("fix these problems, then run the same command again"))
+                    .next("fix these problems, then run the same command again");
+                let mut remedies = Vec::from_iter(self.remedy_for_silence(options.despite_brokers));
+                if let Some(restarts) = &self.restarts
+                    && let Err(loss) =
+                        restarts.compare_end_offsets(&self.log.image()).await.check(options.despite_brokers)
+                {
+                    remedies.extend_from_slice(loss.remedies());
+                }
+                Err(remedies.into_iter().fold(failure, Failure::next))
             }
         }
+    }
+
+    pub(super) fn remedy_for_silence(&self, despite_brokers: bool) -> Option<Remedy> {
+        self.settings_check.as_ref().filter(|_| !despite_brokers)?.remedy_for_silence(&self.log.image())
     }
 
     /// Pauses dual-write, and compares every znode with the image that ZooKeeper then holds.
@@ -191,12 +203,10 @@ impl Controller {
         let held = timeout(SETTLE_MAX, self.handle.hold()).await.map_err(|_| {
             Failure::failed("can't compare now")
                 .why(format!("dual-write did not settle within {} s", SETTLE_MAX.as_secs()))
-                .next("see `status` for the reason, then try again")
+                .next_by(Action::ShowStatus, "try again once you know the reason")
         })?;
         held.map_err(|error| {
-            Failure::from(error)
-                .while_doing("can't compare now")
-                .next("see `status` for the reason, and wait for DUAL_WRITE")
+            Failure::from(error).while_doing("can't compare now").next_by(Action::ShowStatus, "wait for DUAL_WRITE")
         })
     }
 
@@ -215,7 +225,7 @@ impl Controller {
         mended.map_err(|error| {
             Failure::from(error)
                 .while_doing("ZooKeeper is not in line with the log yet")
-                .next("see `status` for the reason; the controller corrects ZooKeeper as soon as it can")
+                .next_by(Action::ShowStatus, "the controller corrects ZooKeeper as soon as it can; see what keeps it")
         })?;
         Ok(self.status().await.sync.unwrap_or_default())
     }

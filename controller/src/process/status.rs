@@ -1,6 +1,16 @@
 //! Gathers the status of a running controller.
 
+use crate::failure::{Action, Remedy};
+use crate::hand_over::HandedOver;
+use crate::quorum::describe_seal;
+use crate::report::health::{HealthReport, IN_DOUBT, ServiceFacts};
+use crate::report::served::ServedReport;
+use crate::settings::odd_controllers;
+use broker_registry::Readiness;
+use migration::{Authority, Reasons};
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
+use store_kraft::QuorumSeal;
 
 use metadata_core::id::TimestampMs;
 use metadata_core::leadership::Fence;
@@ -32,7 +42,7 @@ impl Controller {
     }
 
     /// What the operator must know if ZooKeeper went back in time. Only the leader's knowledge is current.
-    pub(crate) fn restore_warning(&self, status: &Status) -> Option<String> {
+    pub(super) fn restore_warning(&self, status: &Status) -> Option<String> {
         (status.leadership.is_some() && self.store.is_restored()).then(|| store_zk::RESTORED.to_owned())
     }
 
@@ -53,12 +63,19 @@ impl Controller {
             _ => None,
         });
         let report = StatusReport {
-            driver_state: status.state.to_string(),
-            migration_state: image.zk_migration_state().to_string(),
+            driver_state: Some(status.state),
+            migration_state: image.zk_migration_state(),
             reason: self
                 .why_sealed()
                 .or(status.reason.as_ref().map(ToString::to_string))
                 .or_else(|| why_nobody_leads(&quorum)),
+            remedies: match self.log.seal() {
+                Some(QuorumSeal::HandOverBegun) => vec![
+                    Remedy::by(Action::HandOver, "finish the hand-over"),
+                    Remedy::by(Action::CallOffHandOver, "or call it off"),
+                ],
+                _ => Vec::new(),
+            },
             decision: status.decision.map(|decision| decision.to_string()),
             warnings: self.with_setting_differences(
                 self.restore_warning(&status).into_iter().chain(status.warnings.iter().cloned()).collect(),
@@ -118,6 +135,8 @@ impl Controller {
                 .collect(),
             modes: BrokerModes::of(&image),
             taking_over: !self.is_proved(),
+            on_trial: self.is_on_trial(),
+            waits_for_brokers: self.why_sealed().is_none() && waits_only_for_brokers(&status),
             served: self.served(),
             unready: unready(&status),
             unserved_brokers: status.unserved.iter().map(|id| id.0).collect(),
@@ -143,6 +162,89 @@ impl Controller {
         lost.extend(self.store.left_out());
         report.lacking(&lost).holding_back(&self.store.held_back())
     }
+
+    /// Why no controller is active on a sealed log; `None` if one may be.
+    pub(super) fn why_sealed(&self) -> Option<String> {
+        // The only member of a quorum records a rollback in its directory, not in the log.
+        let seal = if self.giving_back.has_begun() { QuorumSeal::RollbackBegun } else { self.log.seal()? };
+        let is_taken_back = || HandedOver::read(&self.data_dir.path).ok().flatten().is_some_and(|it| it.taken_back);
+        describe_seal(seal, seal == QuorumSeal::HandedOver && is_taken_back())
+    }
+
+    /// A short health report.
+    pub fn health(&self) -> HealthReport {
+        let quorum = self.log.quorum();
+        let (log_end, sync) = (self.log.image().position(), self.chronicle.spent_in(State::SyncKRaftToZk));
+        let lacks = self.lacks(&BTreeSet::new());
+        // The values stay in `status`, because any client can read the health.
+        let other_settings = (!self.setting_differences().is_empty())
+            .then(|| "the brokers and the controllers don't have the same settings".to_owned());
+        let watch = self.watch();
+        let status = watch.borrow();
+        let inactive = self.why_sealed().or_else(|| why_nobody_leads(&quorum));
+        let in_doubt = || (status.authority == Authority::InDoubt).then(|| IN_DOUBT.to_owned());
+        let service = ServiceFacts {
+            state: status.state,
+            is_copied: status.log_state != ZkMigrationState::PreMigration,
+            is_held_up: status.reason.is_some(),
+            is_blind: status.leadership.is_some() && self.handle.brokers_in_zookeeper().borrow().is_none(),
+            holds_role: status.holds_role,
+            has_order: self.log.standing_order().is_some(),
+        };
+        HealthReport {
+            unfit: inactive
+                .or_else(in_doubt)
+                .or_else(|| self.restore_warning(&status))
+                .or_else(|| service.why_unserved(lacks))
+                .or(other_settings),
+            driver_state: status.state,
+            leader: quorum.leader.map(|leader| leader.0),
+            epoch: quorum.epoch.0,
+            log_end_offset: log_end.end_offset.0,
+            zookeeper_end_offset: status.zookeeper_at.map(|position| position.end_offset.0),
+            lag_records: status.lag_records(),
+            sync_seconds: sync.as_secs_f64(),
+        }
+    }
+
+    /// How the live brokers in ZooKeeper mode are served; `None` if this controller does not lead, before everything is
+    /// copied, and while it is unknown which brokers are alive.
+    pub fn served(&self) -> Option<Vec<ServedReport>> {
+        self.watch().borrow().leadership?;
+        let service = self.service()?;
+        let end = self.log.image().position().end_offset;
+        Some(ServedReport::of_all(&service.evidence()?, self.data_dir.node_id, end, Instant::now()))
+    }
+
+    /// What live brokers in ZooKeeper mode have not shown yet, as sentences, except for those in `without`. Empty if no
+    /// such broker can depend on this controller: it serves none, or the migration is not between copy and
+    /// finalization.
+    pub(super) fn lacks(&self, without: &BTreeSet<i32>) -> Vec<String> {
+        if !self.rules.serves || self.log.image().zk_migration_state() != ZkMigrationState::Migration {
+            return Vec::new();
+        }
+        ServedReport::lacks_if_known(self.served().as_deref(), without)
+    }
+
+    /// The differences that the last comparison found, without asking any broker.
+    pub(super) fn setting_differences(&self) -> Vec<String> {
+        self.settings_check.iter().flat_map(|it| it.differences()).chain(odd_controllers(&*self.log)).collect()
+    }
+
+    /// These warnings, and the differences that they don't name yet: the driver reports other controllers too, but only
+    /// during dual-write.
+    pub(super) fn with_setting_differences(&self, mut warnings: Vec<String>) -> Vec<String> {
+        let mut differences = self.setting_differences();
+        differences.retain(|difference| !warnings.iter().any(|warning| warning.contains(difference)));
+        warnings.extend(differences);
+        warnings.extend(self.settings_check.iter().flat_map(|it| it.objections()));
+        warnings
+    }
+}
+
+fn waits_only_for_brokers(status: &Status) -> bool {
+    let Some(Readiness::Waiting(brokers)) = status.assessment.as_ref().map(|it| &it.verdict) else { return false };
+    status.reason == Reasons::of(brokers.iter().map(ToString::to_string))
 }
 
 /// Every broker that keeps the migration waiting or has warnings, by id. Only the leader knows about all brokers.

@@ -18,7 +18,7 @@ use store_kraft::{Attended, QuorumLog};
 use store_zk::{ZkStore, ZkStoreOptions};
 use tokio::sync::{Mutex, watch};
 
-use super::{Controller, enabled, store_options};
+use super::Controller;
 use crate::assigned::Assigned;
 use crate::before::access_lists::AccessListCheck;
 use crate::before::claim::CheckedFirst;
@@ -28,8 +28,7 @@ use crate::changes::Rules;
 use crate::directory::data_dir::DataDir;
 use crate::end_conditions::EndConditions;
 use crate::failure::Failure;
-use crate::hand_over::HandedOver;
-use crate::hand_over::quorum_seal::open_again;
+use crate::hand_over::{HandedOver, open_again};
 use crate::monitoring::Scrapers;
 use crate::options::{ControllerOptions, ServeBrokers};
 use crate::report::chronicle::Chronicle;
@@ -39,6 +38,7 @@ use crate::roll::{Permits, Restarts};
 use crate::rollback::{GivingBack, follow_seal};
 use crate::settings::SettingsCheck;
 use crate::takeover::{Standing, Takeover};
+use crate::zookeeper_store::{enabled, store_options};
 
 /// Starts a controller on a log that is open. If a check refuses the start, the log is closed.
 pub(super) async fn start_controller(
@@ -64,7 +64,7 @@ pub(super) async fn start_controller(
     let restarts = options.brokers.as_ref().map(|brokers| {
         Arc::new(Restarts::new(brokers.channel.clone(), brokers.inter_broker_listener.clone(), log.raft_dir()))
     });
-    Wiring { log, options, data_dir, settings_check, restarts }.connect(secret_check).await
+    ControllerBuilder { log, options, data_dir, settings_check, restarts }.build(secret_check).await
 }
 
 async fn check_start(
@@ -83,7 +83,7 @@ async fn check_start(
 }
 
 /// What all parts are made from.
-struct Wiring {
+struct ControllerBuilder {
     log: Arc<dyn QuorumLog>,
     options: ControllerOptions,
     data_dir: DataDir,
@@ -92,8 +92,8 @@ struct Wiring {
     restarts: Option<Arc<Restarts>>,
 }
 
-impl Wiring {
-    async fn connect(self, secret_check: SecretCheck) -> Result<Controller, Failure> {
+impl ControllerBuilder {
+    async fn build(self, secret_check: SecretCheck) -> Result<Controller, Failure> {
         let store = Arc::new(self.store());
         let measured = Arc::new(Measured::new(Arc::clone(&store)));
         let (ports, deliveries) = self.ports(&store, &measured, secret_check);

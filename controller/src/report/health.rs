@@ -1,17 +1,12 @@
 //! The few figures that monitoring polls again and again.
 
-use std::collections::BTreeSet;
-
-use metadata_core::record::ZkMigrationState;
-use migration::{Authority, State};
+use migration::State;
 use serde::{Deserialize, Serialize};
 
-use crate::process::Controller;
-use crate::quorum::why_nobody_leads;
+pub(crate) const IN_DOUBT: &str =
+    "another controller may be active in ZooKeeper, so no broker is served until that is settled";
 
-const IN_DOUBT: &str = "another controller may be active in ZooKeeper, so no broker is served until that is settled";
-
-const UNCOPIED: &str = "the copy is not finished, and until then the brokers may have no controller: see `status`";
+const UNCOPIED: &str = "the copy is not finished, and until then the brokers may have no controller";
 
 /// The health of a controller, in figures that cost the same however large the cluster is. A status contains more, but
 /// needs a look through the whole image.
@@ -21,8 +16,9 @@ pub struct HealthReport {
     /// settings differ; `None` while all is well. Waiting for a broker or an operator is not such a reason, while the
     /// brokers have a controller.
     pub unfit: Option<String>,
-    /// The driver's state, as Kafka spells it.
-    pub driver_state: String,
+    /// The driver's state.
+    #[serde(with = "super::by_name")]
+    pub driver_state: State,
     /// The quorum's leader, as far as this controller knows.
     pub leader: Option<i32>,
     /// The quorum's epoch, also while there is no leader.
@@ -39,64 +35,26 @@ pub struct HealthReport {
 
 /// The facts that show whether the brokers in ZooKeeper mode have a working controller.
 #[derive(Debug, Clone, Copy)]
-struct ServiceFacts {
-    state: State,
-    is_copied: bool,
+pub(crate) struct ServiceFacts {
+    pub(crate) state: State,
+    pub(crate) is_copied: bool,
     /// Whether the migration has a reason for not going on.
-    is_held_up: bool,
+    pub(crate) is_held_up: bool,
     /// Whether this controller leads, and can't read `/brokers/ids`.
-    is_blind: bool,
-    holds_role: bool,
-    has_order: bool,
+    pub(crate) is_blind: bool,
+    pub(crate) holds_role: bool,
+    pub(crate) has_order: bool,
 }
 
 impl ServiceFacts {
     /// `lacks` are what brokers have not shown yet. During the first requests to them the migration is still at work, so a
     /// lack is not a fault. But a leader that can't go on, or is blind, elects no leaders for those brokers.
-    fn why_unserved(self, lacks: Vec<String>) -> Option<String> {
+    pub(crate) fn why_unserved(self, lacks: Vec<String>) -> Option<String> {
         if !self.is_copied && (self.holds_role || self.is_blind && self.has_order) {
             return Some(UNCOPIED.to_owned());
         }
         let is_stalled = self.is_blind || self.is_held_up;
         lacks.into_iter().next().filter(|_| self.state == State::DualWrite || is_stalled)
-    }
-}
-
-impl Controller {
-    /// A short health report.
-    pub fn health(&self) -> HealthReport {
-        let quorum = self.log.quorum();
-        let (log_end, sync) = (self.log.image().position(), self.chronicle.spent_in(State::SyncKRaftToZk));
-        let lacks = self.lacks(&BTreeSet::new());
-        // The values stay in `status`, because any client can read the health.
-        let other_settings = (!self.setting_differences().is_empty())
-            .then(|| "the brokers and the controllers don't have the same settings: see `status`".to_owned());
-        let watch = self.watch();
-        let status = watch.borrow();
-        let inactive = self.why_sealed().or_else(|| why_nobody_leads(&quorum));
-        let in_doubt = || (status.authority == Authority::InDoubt).then(|| IN_DOUBT.to_owned());
-        let service = ServiceFacts {
-            state: status.state,
-            is_copied: status.log_state != ZkMigrationState::PreMigration,
-            is_held_up: status.reason.is_some(),
-            is_blind: status.leadership.is_some() && self.handle.brokers_in_zookeeper().borrow().is_none(),
-            holds_role: status.holds_role,
-            has_order: self.log.standing_order().is_some(),
-        };
-        HealthReport {
-            unfit: inactive
-                .or_else(in_doubt)
-                .or_else(|| self.restore_warning(&status))
-                .or_else(|| service.why_unserved(lacks))
-                .or(other_settings),
-            driver_state: status.state.to_string(),
-            leader: quorum.leader.map(|leader| leader.0),
-            epoch: quorum.epoch.0,
-            log_end_offset: log_end.end_offset.0,
-            zookeeper_end_offset: status.zookeeper_at.map(|position| position.end_offset.0),
-            lag_records: status.lag_records(),
-            sync_seconds: sync.as_secs_f64(),
-        }
     }
 }
 

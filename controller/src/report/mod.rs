@@ -1,10 +1,10 @@
 //! The reports of a controller, as they go over the control socket and into `--json`.
 
+pub(crate) mod by_name;
 pub(crate) mod chronicle;
 pub(crate) mod health;
 pub(crate) mod measured;
 pub(crate) mod modes;
-pub(crate) mod reading;
 pub(crate) mod refusal;
 pub(crate) mod served;
 pub(crate) mod tool_requests;
@@ -13,12 +13,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use metadata_core::image::MetadataImage;
 use metadata_core::projection::{Comparison, FamilyCounts};
+use metadata_core::record::ZkMigrationState;
 use metadata_core::store::{SyncReport, Unrepresentable};
-use migration::Status;
+use migration::{State, Status};
 use serde::{Deserialize, Serialize};
 use store_zk::import::{Imported, Problem};
 use store_zk::znode::path::Place;
 
+use crate::failure::Remedy;
 use crate::quorum::QuorumReport;
 use crate::report::measured::CopyTimes;
 use crate::report::modes::BrokerModes;
@@ -31,12 +33,17 @@ const WARNINGS_MAX: usize = 100;
 /// The state of a controller, as `status` shows it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct StatusReport {
-    /// The driver's state, as Kafka spells it; `NOT_RUNNING` when no process holds the data directory.
-    pub driver_state: String,
-    /// The migration state in the log, as Kafka spells it.
-    pub migration_state: String,
+    /// The driver's state; `None` when no process holds the data directory.
+    #[serde(with = "by_name")]
+    pub driver_state: Option<State>,
+    /// The migration state in the log.
+    #[serde(with = "by_name")]
+    pub migration_state: ZkMigrationState,
     /// Why the migration does not go on, if it does not.
     pub reason: Option<String>,
+    /// What an operator can do about `reason`, beyond what that says.
+    #[serde(default)]
+    pub remedies: Vec<Remedy>,
     /// The latest decision of the decision table; `None` unless this controller leads.
     pub decision: Option<String>,
     /// What an operator should repair although the migration goes on.
@@ -111,11 +118,17 @@ pub struct StatusReport {
     /// Whether a takeover is on trial, or not proved yet, so that the brokers may still get their own controller back.
     #[serde(default)]
     pub taking_over: bool,
+    /// Whether that takeover is a trial.
+    #[serde(default)]
+    pub on_trial: bool,
     /// How each live broker in ZooKeeper mode is served, as measured; `None` unless this controller leads and
     /// everything is copied.
     pub served: Option<Vec<ServedReport>>,
     /// Brokers that are not ready for the migration, or that have warnings.
     pub unready: Vec<UnreadyReport>,
+    /// Whether `reason` says no more than `unready` does.
+    #[serde(default)]
+    pub waits_for_brokers: bool,
     /// Brokers that no controller serves.
     pub unserved_brokers: Vec<i32>,
     /// The voters of the metadata quorum.
@@ -344,30 +357,6 @@ impl StatusReport {
         });
         self.held_back = told.collect();
         self
-    }
-}
-
-/// What a driver state means, in words.
-pub fn sentence(state: migration::State, decision: Option<migration::Decision>) -> &'static str {
-    use migration::State as S;
-    match state {
-        S::Inactive if decision == Some(migration::Decision::Finalized) => {
-            "the migration is finalized; ZooKeeper is no longer written to and can be shut down"
-        }
-        S::Inactive if decision == Some(migration::Decision::PlainKRaft) => {
-            "a KRaft cluster that has nothing to migrate"
-        }
-        S::Inactive => "this controller does not lead",
-        S::WaitForControllerQuorum => "reading the log",
-        S::WaitForBrokers => "checking the brokers, and whether everything can be copied",
-        S::BecomeController => "taking the controller role in ZooKeeper",
-        S::ZkMigration => "copying ZooKeeper into the log",
-        S::SyncKRaftToZk => "bringing ZooKeeper in line with the log",
-        S::KRaftControllerToBrokerComm => "sending all metadata to the brokers in ZooKeeper mode",
-        S::DualWrite => "every change goes to the log and to ZooKeeper",
-        S::Blocked => "blocked",
-        S::ZkGoverned => "another controller was active in ZooKeeper",
-        _ => "",
     }
 }
 

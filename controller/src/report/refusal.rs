@@ -4,7 +4,7 @@ use metadata_core::error::ErrorKind;
 use metadata_core::record::ZkMigrationState;
 use migration::{Decision, State, Status};
 
-use crate::failure::{CHECK_CREDENTIALS, Failure};
+use crate::failure::{Action, CHECK_CREDENTIALS, Failure};
 
 /// After this many refusals in a row before the copy, waiting for other credentials is pointless.
 const REFUSALS_MAX: u32 = 3;
@@ -32,10 +32,10 @@ pub fn why_it_stopped(status: &Status) -> Option<Failure> {
                     "messages are at stake: brokers in ZooKeeper mode follow that controller, while brokers in KRaft \
                      mode keep the leaders that they knew. Restart no broker until this is settled",
                 )
-                .next(
-                    "to go on with the migration, stop all controllers and start all of them with \
-                     --overrule-zk-governed: the log takes over ZooKeeper's leaders, ISRs and new topics before any \
-                     broker is served. See \"If /controller was deleted\" in docs/claim.md",
+                .next_by(
+                    Action::OverruleZooKeeper,
+                    "to go on with the migration, read \"If /controller was deleted\" in docs/claim.md. Then stop all controllers, and \
+                     start all of them so that the log takes over ZooKeeper's leaders, ISRs and new topics before any broker is served",
                 )
                 .next(
                     "if no broker runs in KRaft mode, you can stay with ZooKeeper instead: stop all controllers, delete \
@@ -55,11 +55,9 @@ pub fn why_it_stopped(status: &Status) -> Option<Failure> {
         }
         // The brokers themselves are the reason here. A failure to read their state would pass.
         (State::WaitForBrokers, None) if status.reason.is_some() && !status.serves_brokers => {
-            Some(Failure::blocked("the brokers don't allow the migration").whys(reasons).next(
-                "set listeners, so that the controllers serve the brokers; use --unserved-brokers only if no client needs them, for \
-                 example in a rehearsal; if this controller's id belongs to a broker, choose another node.id and a \
-                 new --data-dir",
-            ))
+            Some(Failure::blocked("the brokers don't allow the migration").whys(reasons).next("set listeners, so that the controllers serve the brokers")
+                .next("if this controller's id belongs to a broker, choose another node.id and a new directory in log.dirs")
+                .next_by(Action::ServeNoBrokers, "only if no client needs the brokers, for example in a rehearsal, go on without them"))
         }
         (_, Some(ErrorKind::Unauthorized))
             if status.attempt >= REFUSALS_MAX && status.log_state != ZkMigrationState::Migration =>
@@ -74,10 +72,9 @@ pub fn why_it_stopped(status: &Status) -> Option<Failure> {
     }
 }
 
-/// The reasons in a status, one string for each. An import reports its problems as lines of a single reason.
+/// The reasons in a status. One may have several lines.
 pub fn reasons_of(status: &Status) -> Vec<String> {
-    let lines = status.reason.iter().flat_map(|reasons| reasons.each()).flat_map(|reason| reason.lines());
-    lines.map(|line| line.trim().to_owned()).filter(|line| !line.is_empty()).collect()
+    status.reason.iter().flat_map(|reasons| reasons.each()).cloned().collect()
 }
 
 #[cfg(test)]
@@ -141,20 +138,6 @@ mod tests {
         };
         let (_, handle) = Migration::new(ports, MigrationOptions::new("c"));
         handle.watch().borrow().clone()
-    }
-
-    #[test]
-    fn a_reason_stays_one_reason_with_a_semicolon_in_it_and_the_problems_of_an_import_are_one_each() {
-        let mut waiting = status();
-        assert!(reasons_of(&waiting).is_empty());
-        let remedy = "remove the flag; to migrate another cluster, start with a freshly formatted directory";
-        for (reasons, expected) in [
-            (vec![remedy.to_owned(), "broker 1 is away".to_owned()], vec![remedy, "broker 1 is away"]),
-            (vec!["2 problems:\n  /a is odd\n  /b is odd\n".to_owned()], vec!["2 problems:", "/a is odd", "/b is odd"]),
-        ] {
-            waiting.reason = migration::Reasons::of(reasons);
-            assert_eq!(reasons_of(&waiting), expected);
-        }
     }
 
     #[test]

@@ -7,11 +7,8 @@ use std::time::Duration;
 use broker_service::channel::Delivery;
 use broker_service::proof::Evidence;
 use metadata_core::id::{NodeId, Offset};
-use metadata_core::record::ZkMigrationState;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
-
-use crate::process::Controller;
 
 /// The reason while `/brokers/ids` can't be read.
 pub(crate) const BROKERS_UNKNOWN: &str = "it is unknown which brokers are alive, because ZooKeeper does not answer";
@@ -31,27 +28,6 @@ pub struct ServedReport {
     /// For which tasks the broker has not yet shown that it works with this controller, each as the rest of a sentence
     /// that begins with "broker 1". Empty if it works with this controller.
     pub lacks: Vec<String>,
-}
-
-impl Controller {
-    /// How the live brokers in ZooKeeper mode are served; `None` if this controller does not lead, before everything is
-    /// copied, and while it is unknown which brokers are alive.
-    pub fn served(&self) -> Option<Vec<ServedReport>> {
-        self.watch().borrow().leadership?;
-        let service = self.service()?;
-        let end = self.log.image().position().end_offset;
-        Some(ServedReport::of_all(&service.evidence()?, self.data_dir.node_id, end, Instant::now()))
-    }
-
-    /// What live brokers in ZooKeeper mode have not shown yet, as sentences, except for those in `without`. Empty if no
-    /// such broker can depend on this controller: it serves none, or the migration is not between copy and
-    /// finalization.
-    pub(crate) fn lacks(&self, without: &BTreeSet<i32>) -> Vec<String> {
-        if !self.rules.serves || self.log.image().zk_migration_state() != ZkMigrationState::Migration {
-            return Vec::new();
-        }
-        ServedReport::lacks_if_known(self.served().as_deref(), without)
-    }
 }
 
 impl ServedReport {
@@ -83,7 +59,7 @@ impl ServedReport {
     }
 
     /// As [`Self::lacks_of`]; it is a lack too if the brokers are unknown.
-    fn lacks_if_known(all: Option<&[Self]>, without: &BTreeSet<i32>) -> Vec<String> {
+    pub(crate) fn lacks_if_known(all: Option<&[Self]>, without: &BTreeSet<i32>) -> Vec<String> {
         all.map_or_else(|| vec![BROKERS_UNKNOWN.to_owned()], |all| Self::lacks_of(all, without))
     }
 

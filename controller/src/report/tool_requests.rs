@@ -13,6 +13,8 @@ use store_zk::{ToolRequest, ZkStore};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use crate::failure::{Action, Remedy};
+
 /// How often `/admin` is read.
 const ADMIN_READ_EVERY: Duration = Duration::from_secs(2);
 
@@ -28,7 +30,7 @@ pub struct IgnoredRequestReport {
     /// What the tool has asked for.
     pub reason: String,
     /// What the operator can do about it.
-    pub next: String,
+    pub next: Remedy,
 }
 
 impl From<&ToolRequest> for IgnoredRequestReport {
@@ -50,14 +52,17 @@ impl From<&ToolRequest> for IgnoredRequestReport {
                 shell_command!("kafka-topics.sh --alter --topic {} --partitions {}", topic, partitions),
             ),
         };
-        let removal = match request {
-            ToolRequest::AddPartitions { .. } => "otherwise restore the znode with `zk2kraft step verify --mend`",
-            _ => "in either case delete the znode, or a broker would carry it out after a rollback",
+        let (removal, action) = match request {
+            ToolRequest::AddPartitions { .. } => ("otherwise restore the znode", Some(Action::Mend)),
+            _ => ("in either case delete the znode, or a broker would carry it out after a rollback", None),
         };
         Self {
             path: request.path(),
             reason: format!("a tool that writes to ZooKeeper has asked {wish}"),
-            next: format!("if that is wanted, use `{command}` with --bootstrap-server; {removal}"),
+            next: Remedy {
+                text: format!("if that is wanted, use `{command}` with --bootstrap-server; {removal}"),
+                action,
+            },
         }
     }
 }
@@ -109,7 +114,7 @@ async fn look_during_dual_write(
         let now: BTreeSet<_> = in_admin.iter().chain(&in_topics).cloned().collect();
         let before = found.send_replace(now.clone());
         for IgnoredRequestReport { path, reason, next } in now.difference(&before).map(Into::into) {
-            tracing::warn!(path, reason, next, "a request in ZooKeeper is ignored");
+            tracing::warn!(path, reason, next = next.text, "a request in ZooKeeper is ignored");
         }
     }
 }

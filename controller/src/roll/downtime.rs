@@ -35,7 +35,7 @@ impl Downtimes {
         self.0 = refusing.into_iter().map(series).collect();
     }
 
-    pub(super) fn is_down(&self, id: NodeId) -> bool {
+    pub(crate) fn is_down(&self, id: NodeId) -> bool {
         self.0.get(&id).is_some_and(|(first, last)| *last - *first >= DOWN_AFTER)
     }
 }

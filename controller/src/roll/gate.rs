@@ -7,121 +7,16 @@
 //! | run | every other broker is back, and every partition can do without them |
 //! | have left `/brokers/ids` | they are down, and their topic ids were compared. Those that the same operator has stopped count towards `at_once` |
 
-use std::time::Duration;
-
 use std::collections::BTreeSet;
 
-use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
-use metadata_core::record::ZkMigrationState;
-use migration::State;
-use tokio::time::Instant;
 
-use super::permits::{Permit, VALID};
-
+use super::RollReport;
 use super::downtime::DOWN_AFTER;
 use super::restarts::Retention;
-use super::{BeforeRestart, RollQuestion, RollReport};
-use crate::failure::{Failure, blocking};
-use crate::hand_over::KAFKA_PROPERTIES;
-use crate::process::Controller;
-use crate::quorum::lead;
-use crate::report::refusal::reasons_of;
-use crate::takeover::Standing;
-use crate::words::ids;
+use crate::failure::{Action, Failure};
 
 const RETENTION_UNKNOWN: &str = "it is not known whether a restarted broker still has its messages";
-
-impl Controller {
-    /// How far the roll of the brokers into KRaft mode is.
-    ///
-    /// # Errors
-    /// This controller does not lead, does not dual-write yet, or brokers have not shown yet that they work with it.
-    pub async fn roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
-        lead(&*self.log).await?;
-        let status = self.watch().borrow().clone();
-        let (image, left_out) = (self.log.image(), self.left_out());
-        let not_yet = |what: &str| Failure::blocked(format!("no broker may be restarted into KRaft mode yet: {what}"));
-        if !self.is_proved() {
-            return Err(not_yet("the brokers have not shown that they work with the new controllers")
-                .whys(self.lacks(&left_out))
-                .next("`zk2kraft step go` returns once they have, or once they have their own controller back"));
-        }
-        if status.state != State::DualWrite && image.zk_migration_state() != ZkMigrationState::PostMigration {
-            return Err(not_yet("dual-write is not running")
-                .whys(reasons_of(&status))
-                .next("`status` shows what the migration waits for"));
-        }
-        let uncompared = Standing::uncompared_brokers(&*self.log);
-        let unheard = self.handle.unheard_brokers(&image).into_iter();
-        let mut report = RollReport::leaving_out(&image, status.brokers.keys().copied(), question, &left_out)
-            .with_uncompared(&image, &uncompared)
-            .waiting_also_for(self.lacks(&left_out))
-            .waiting_also_for(
-                unheard
-                    .map(|id| {
-                        format!("broker {id} may have been restarted: this controller waits for its next heartbeat")
-                    })
-                    .collect(),
-            );
-        let turned_away = self.service().map(|service| service.turned_away()).unwrap_or_default();
-        let turned_away = turned_away.iter().filter(|(id, _)| report.away.contains(&id.0));
-        let reasons: Vec<_> = turned_away.map(|(id, refusal)| format!("broker {id} {refusal}")).collect();
-        report = report.waiting_also_for(reasons);
-        report.permitted = self.permits.holders(Instant::now(), |id| report.in_kraft_mode.contains(&id));
-        let Some(restarts) = &self.restarts else { return Ok(report) };
-        report.down = report.away.iter().copied().filter(|id| restarts.is_down(NodeId(*id))).collect();
-        if question.despite_listeners {
-            restarts.accept(&image);
-        }
-        if question.despite_loss {
-            restarts.accept_loss(&image).await;
-        }
-        Ok(report.answering(restarts.answering(&image).await).retaining(restarts.compare_end_offsets(&image).await))
-    }
-
-    /// Looks at a broker that is about to be restarted, and remembers how its listeners answer, and its end offsets.
-    ///
-    /// # Errors
-    /// This controller does not lead, or serves no brokers.
-    pub async fn before_restart(&self, id: NodeId) -> Result<BeforeRestart, Failure> {
-        lead(&*self.log).await?;
-        let restarts = self.restarts.as_ref().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
-        let path = self.data_dir.path.join(KAFKA_PROPERTIES);
-        let accepted = self.successor.as_ref().map(|it| it.accepted.text()).unwrap_or_default();
-        let controller = blocking("the controller's configuration was not read", move || {
-            Ok(kafka_config::load(&path).map(|file| file.text() + &accepted).map_err(|error| error.to_string()))
-        });
-        Ok(restarts.look(&self.log.image(), id, controller.await?).await)
-    }
-
-    /// Allows brokers to be restarted now, or to be started if they are down. `by` says who restarts them; an operator
-    /// who asks again for the same brokers keeps the permit. It is valid for ten minutes, or for `valid_for` if that is less.
-    ///
-    /// # Errors
-    /// This controller does not lead, a rule of this module's table is broken, or another operator is restarting
-    /// brokers.
-    pub async fn allow_restart(
-        &self,
-        question: RollQuestion,
-        by: &str,
-        valid_for: Option<Duration>,
-    ) -> Result<(), Failure> {
-        let ask = || Permit {
-            holder: by.to_owned(),
-            since: Instant::now(),
-            valid_for: valid_for.map_or(VALID, |it| it.min(VALID)),
-        };
-        let (brokers, at_once): (Vec<i32>, _) = (question.among.iter().copied().collect(), question.at_once);
-        if self.permits.renew(&brokers, &ask()) {
-            return Ok(());
-        }
-        let roll = self.roll(&RollQuestion { at_once: brokers.len(), ..question }).await?;
-        roll.check_permit(&brokers, at_once, by)?;
-        let are_down = brokers.iter().all(|id| roll.down.contains(id));
-        self.permits.give(&brokers, &ask(), are_down, |id| roll.in_kraft_mode.contains(&id))
-    }
-}
 
 fn never_compared(id: i32) -> String {
     format!(
@@ -131,24 +26,26 @@ fn never_compared(id: i32) -> String {
 }
 
 impl Retention {
-    /// Why the migration can't end: a restart has lost messages, or may have. With `despite_brokers` no broker needs to
-    /// answer now.
-    pub(crate) fn objection(self, despite_brokers: bool) -> Option<String> {
+    /// Checks that the migration may end. With `despite_brokers` no broker needs to answer now.
+    ///
+    /// # Errors
+    /// Blocked: a restart has lost messages, or may have.
+    pub(crate) fn check(self, despite_brokers: bool) -> Result<(), Failure> {
         let pending: Vec<_> = self.compared.iter().filter_map(|it| it.pending.clone()).collect();
-        let failure = match RollReport::default().retaining(self).check_nothing_lost() {
-            Err(failure) => failure,
-            Ok(()) if pending.is_empty() || despite_brokers => return None,
-            Ok(()) => Failure::blocked(RETENTION_UNKNOWN)
-                .whys(pending)
-                .next("`zk2kraft step wait --broker ID` returns once it has; to go on without, add --despite-loss"),
-        };
-        Some(format!("{}: {}\n{}", failure.what(), failure.reasons().join("; "), failure.steps().join("\n")))
+        RollReport::default().retaining(self).check_nothing_lost()?;
+        if pending.is_empty() || despite_brokers {
+            return Ok(());
+        }
+        Err(Failure::blocked(RETENTION_UNKNOWN)
+            .whys(pending)
+            .next_by(Action::AwaitBroker, "wait until it has")
+            .next_by(Action::AcceptLoss, "or go on without knowing"))
     }
 }
 
 impl RollReport {
     /// Adds the brokers whose topic ids were never compared. That only matters while they have replicas.
-    fn with_uncompared(self, image: &MetadataImage, brokers: &BTreeSet<i32>) -> Self {
+    pub(crate) fn with_uncompared(self, image: &MetadataImage, brokers: &BTreeSet<i32>) -> Self {
         let with_replicas = image.topics().tally().brokers().map(|id| id.0);
         let uncompared: Vec<_> =
             with_replicas.filter(|id| brokers.contains(id) && !self.in_kraft_mode.contains(id)).collect();
@@ -173,13 +70,13 @@ impl RollReport {
                     )
                 }))
                 .next("check with kafka-get-offsets that these partitions are not empty, or shorter than before")
-                .next("then run `migrate`, `step roll` or `step next` with --despite-loss"));
+                .next_by(Action::AcceptLoss, "then go on"));
         }
         Err(Failure::blocked("a restarted broker has lost messages")
             .whys(self.lost.iter().cloned())
             .next("restart no other broker before you know why: check its log.dirs, and that its disks are mounted")
             .next("if the old directories still exist, stop the broker, put them back, and start it")
-            .next("to accept the loss, run `migrate`, `step roll` or `step next` with --despite-loss"))
+            .next_by(Action::AcceptLoss, "or accept the loss"))
     }
 
     /// Checks that the topic ids of these brokers were compared.
@@ -193,7 +90,10 @@ impl RollReport {
         }
         Err(Failure::blocked("a broker can't be started in KRaft mode yet")
             .whys(reasons)
-            .next("let it run with its old file where the controllers reach it; `status` then shows which ids differ")
+            .next_by(
+                Action::ShowStatus,
+                "let it run with its old file where the controllers reach it, then see which ids differ",
+            )
             .next("if it is gone for good, reassign its replicas, and delete the topics that only it had"))
     }
 
@@ -211,7 +111,7 @@ impl RollReport {
             return Ok(());
         }
         Err(Failure::blocked("several brokers have left /brokers/ids, so none is restarted")
-            .why(format!("brokers {} are missing", ids(vanished.iter().copied())))
+            .why(format!("brokers {} are missing", vanished.iter().map(i32::to_string).collect::<Vec<_>>().join(", ")))
             .next("find out why; start those that are down with their old files")
             .next("run the same command again once they are back"))
     }
@@ -231,7 +131,7 @@ impl RollReport {
     }
 
     /// Applies this module's table to a report about `brokers`, which `by` wants to restart.
-    fn check_permit(&self, brokers: &[i32], at_once: usize, by: &str) -> Result<(), Failure> {
+    pub(crate) fn check_permit(&self, brokers: &[i32], at_once: usize, by: &str) -> Result<(), Failure> {
         self.check_nothing_lost()?;
         self.check_none_vanished(&BTreeSet::new(), at_once)?;
         let refused = |reasons: Vec<String>| {
@@ -257,7 +157,10 @@ impl RollReport {
 
 #[cfg(test)]
 mod tests {
+    use metadata_core::id::NodeId;
+
     use super::*;
+    use crate::roll::RollQuestion;
     use crate::roll::end_offsets::Comparison;
     use crate::roll::testkit::{broker, image, partition};
 
@@ -331,7 +234,7 @@ mod tests {
                     Comparison { loss: text(found[0], "has lost t-0"), pending: text(found[1], "has not shown t-1") };
                 let retention =
                     Retention { compared: vec![comparison], unmeasured: found[2].then_some(3).into_iter().collect() };
-                let objection = retention.objection(despite_brokers);
+                let objection = retention.check(despite_brokers).err().map(|it| it.to_string());
                 assert_eq!(objection.is_some(), expected.is_some(), "{found:?}: {objection:?}");
                 assert!(objection.zip(expected).is_none_or(|(text, part)| text.contains(part)), "{found:?}");
             }

@@ -121,7 +121,7 @@ impl RollReport {
     /// The same after a `go` that has left brokers out. One of them that is gone, and whose replicas were moved away,
     /// is no longer waited for. It can't be unregistered yet, because only a broker in KRaft mode forwards that
     /// request.
-    pub(super) fn leaving_out(
+    pub(crate) fn leaving_out(
         image: &MetadataImage,
         alive: impl IntoIterator<Item = NodeId>,
         question: &RollQuestion,
@@ -209,7 +209,7 @@ impl RollReport {
 
     /// Adds whether restarted brokers still have their messages.
     #[must_use]
-    pub(super) fn retaining(self, Retention { compared, unmeasured }: Retention) -> Self {
+    pub(crate) fn retaining(self, Retention { compared, unmeasured }: Retention) -> Self {
         let lost = compared.iter().filter_map(|it| it.loss.clone()).collect();
         let reasons = compared.into_iter().flat_map(|it| [it.loss, it.pending]).flatten().collect();
         Self { lost, unmeasured, ..self.waiting_also_for(reasons) }

@@ -13,8 +13,8 @@ pub(crate) mod testkit;
 mod together;
 
 pub use self::look::{RollQuestion, RollReport, Standing};
-pub(crate) use self::permits::Permits;
 pub use self::permits::another_restart;
+pub(crate) use self::permits::{Permit, Permits, VALID};
 pub use self::restarts::BeforeRestart;
 pub(crate) use self::restarts::Restarts;
 pub use self::together::{Schedule, schedule};

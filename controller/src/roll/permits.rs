@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::failure::Failure;
+use crate::failure::{Action, Failure};
 
 /// How long a permit is valid, unless its holder asks for less. An operator who needs longer asks again.
-pub(super) const VALID: Duration = Duration::from_secs(600);
+pub(crate) const VALID: Duration = Duration::from_secs(600);
 
 /// The refusal of a restart while other operators have a permit. Each reason names one of them, and the broker.
 pub fn another_restart(reasons: Vec<String>) -> Failure {
-    Failure::blocked("another broker is being restarted").whys(reasons).next(format!(
-        "`step wait` returns when it is back. If it is not restarted after all, its permit expires within {} minutes",
-        VALID.as_secs() / 60
-    ))
+    Failure::blocked("another broker is being restarted")
+        .whys(reasons)
+        .next_by(Action::AwaitBroker, "wait until it is back")
+        .next(format!("if it is not restarted after all, its permit expires within {} minutes", VALID.as_secs() / 60))
 }
 
 /// The permit to restart one broker.

@@ -176,7 +176,7 @@ impl Restarts {
     }
 
     /// Whether a broker's listener has refused every connection for some time.
-    pub(super) fn is_down(&self, id: NodeId) -> bool {
+    pub(crate) fn is_down(&self, id: NodeId) -> bool {
         locked(&self.downtimes).is_down(id)
     }
 
@@ -239,7 +239,7 @@ impl Restarts {
     }
 
     /// Accepts the partitions of restarted brokers as they are now.
-    pub(super) async fn accept_loss(&self, image: &MetadataImage) {
+    pub(crate) async fn accept_loss(&self, image: &MetadataImage) {
         let restarted: Vec<_> =
             image.cluster().brokers().map(|(id, _)| id).filter(|id| back(image, *id).is_some()).collect();
         for id in restarted {

@@ -30,7 +30,7 @@ pub fn set_aside(data_dir: &Path) -> Result<Option<PathBuf>, Failure> {
     let failed = |error: io::Error| {
         Failure::failed(format!("the log of the last migration can't be moved to {}", apart.display()))
             .because(&error)
-            .next("check the permissions of the data directory, or use a fresh --data-dir")
+            .next("check the permissions of the data directory, or use a new one")
     };
     fs::create_dir_all(&apart).map_err(failed)?;
     let names = fs::read_dir(data_dir).map_err(failed)?.map(|entry| Ok(entry?.file_name()));

@@ -13,11 +13,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use broker_service::write::Turns;
-use fencing::FixedQuorum;
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, Outcome};
 use metadata_core::give_back::{ControllerRole as _, GiveBackPlan, GiveBackStage, RollbackKeeper, RollbackProgress};
-use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
@@ -25,28 +23,21 @@ use migration::rollback::{
     RollbackOptions, RollbackPorts, brokers_in_kraft_mode, check_rollback, find_unseen_restarts, plan_rollback,
     roll_back,
 };
-use store_kraft::{KraftLog, QuorumLog, QuorumSeal};
+use store_kraft::{QuorumLog, QuorumSeal};
 use store_zk::ZkStore;
 use store_zk::client::ZkConnector;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
 
-use crate::directory::at_rest::LogAtRest;
 use crate::directory::data_dir::DataDir;
-use crate::directory::on_disk::LogOnDisk;
-use crate::failure::{Failure, blocking};
+use crate::failure::{Action, Failure};
 use crate::interceptor::Interceptor;
 use crate::options::ControllerOptions;
-use crate::process::{Controller, not_opened, zk_store};
 use crate::quorum::leads;
 use crate::rollback::late_topics::{has_brokers_without_migration_settings, repair_late_topics};
 use crate::rollback::report::{RollbackReport, Where};
 use crate::rollback::seal::{Seal, SealKeeper};
 use crate::takeover::proof::proof_topic_names;
-
-/// How long a rollback waits for the topics of a proof to be deleted. A broker that works needs a second or two.
-const PROOF_ENDS_WITHIN: Duration = Duration::from_secs(10);
-const PROOF_POLL: Duration = Duration::from_millis(100);
+use crate::zookeeper_store::zk_store;
 
 /// The options of a rollback.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,7 +51,7 @@ pub struct RollbackOrder {
 }
 
 /// Everything that a rollback needs. It goes on even if the client that asked for it disconnects.
-struct Work {
+pub(crate) struct RollbackJob {
     ports: RollbackPorts,
     store: Arc<ZkStore>,
     handle: Option<MigrationHandle>,
@@ -68,8 +59,13 @@ struct Work {
     order: RollbackOrder,
 }
 
-impl Work {
-    fn new(
+impl RollbackJob {
+    /// For a log whose migration does not run.
+    pub(crate) fn at_rest(ports: RollbackPorts, store: Arc<ZkStore>, place: Where, order: RollbackOrder) -> Self {
+        Self { ports, store, handle: None, place, order }
+    }
+
+    pub(crate) fn new(
         log: Arc<dyn QuorumLog>,
         store: Arc<ZkStore>,
         handle: Option<MigrationHandle>,
@@ -99,7 +95,7 @@ impl Work {
     }
 
     /// The plan, if dual-write must pause for it: only a controller can finish a batch that is half written.
-    async fn plan_that_needs_a_controller(&self) -> Result<Option<GiveBackPlan>, Failure> {
+    pub(crate) async fn plan_that_needs_a_controller(&self) -> Result<Option<GiveBackPlan>, Failure> {
         let state = self.ports.log.image().zk_migration_state();
         if state != ZkMigrationState::Migration {
             return Ok(None);
@@ -108,7 +104,7 @@ impl Work {
     }
 
     /// [`Self::run`], or `None` if that needs a controller and nothing forbids it.
-    async fn run_without_a_controller(self) -> Result<Option<RollbackReport>, Failure> {
+    pub(crate) async fn run_without_a_controller(self) -> Result<Option<RollbackReport>, Failure> {
         if !self.order.dry_run
             && let Some(plan) = self.plan_that_needs_a_controller().await?
         {
@@ -118,7 +114,7 @@ impl Work {
         self.run().await.map(Some)
     }
 
-    async fn run(self) -> Result<RollbackReport, Failure> {
+    pub(crate) async fn run(self) -> Result<RollbackReport, Failure> {
         let state = self.ports.log.image().zk_migration_state();
         // Only the report needs these, so an unreadable topic must not prevent a rollback.
         let mut brokers = self.store.assigned_replicas().await.unwrap_or_default();
@@ -167,7 +163,8 @@ fn refused(error: Error) -> Failure {
             Failure::blocked("nothing was rolled back")
                 .whys([failure.what().to_owned()])
                 .whys(failure.reasons().iter().cloned())
-                .next("do what the reason says; `rollback --dry-run` shows the plan and changes nothing")
+                .next("do what the reason says")
+                .next_by(Action::PlanRollback, "see the plan, without any change")
         }
         ErrorKind::Corrupt => failure
             .while_doing("nothing was rolled back")
@@ -200,7 +197,7 @@ impl GivingBack {
     }
 
     /// Whether the brokers may have the role, because a rollback is done, or was begun and not abandoned.
-    fn may_have_given_back(&self) -> bool {
+    pub(crate) fn may_have_given_back(&self) -> bool {
         let alone = self.log.quorum().members.len() == 1;
         matches!(self.log.seal(), Some(QuorumSeal::RollbackBegun | QuorumSeal::RolledBack))
             || alone && !matches!(Seal::read(&self.data_dir.path), Ok(None))
@@ -209,10 +206,10 @@ impl GivingBack {
     /// Whether ZooKeeper holds anything of this log, even if only the controller role.
     pub(crate) async fn has_taken(&self) -> Result<bool, Failure> {
         let plan = RollbackOrder { dry_run: true, election_max: Duration::ZERO, despite_brokers: false };
-        Ok(self.run(plan).await?.stage != GiveBackStage::NothingTaken.name())
+        Ok(self.run(plan).await?.stage != GiveBackStage::NothingTaken)
     }
 
-    /// See [`Controller::rollback`].
+    /// See [`crate::Controller::rollback`].
     pub(crate) async fn run(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
         self.carry_out(order, false).await
     }
@@ -230,7 +227,7 @@ impl GivingBack {
         // A leader that was elected in the middle of a rollback runs no migration: it only finishes the rollback.
         let handle = acts.then(|| self.handle.clone());
         let place = self.connector.describe();
-        let work = Work::new(log, store, handle, &self.data_dir, place, order, self.interceptor.as_ref());
+        let work = RollbackJob::new(log, store, handle, &self.data_dir, place, order, self.interceptor.as_ref());
         let (over, status, log) = (self.over.clone(), self.handle.watch(), Arc::clone(&self.log));
         let this = self.clone();
         self.turns.closed.fetch_or(!order.dry_run, Ordering::SeqCst);
@@ -256,47 +253,6 @@ impl GivingBack {
         working
             .await
             .map_err(|error| Failure::failed("the rollback was interrupted").because(&error).next("run it again"))?
-    }
-}
-
-impl Controller {
-    /// Rolls the migration back, or only plans that. Once it is done, the migration has stopped and [`Self::over`]
-    /// returns.
-    ///
-    /// # Errors
-    /// Blocked, damaged or failed; the migration goes on, unless it had copied nothing yet. If it is unknown whether
-    /// the role was given back, every change is refused from then on, and the rollback is finished as soon as ZooKeeper
-    /// answers.
-    pub async fn rollback(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
-        // A broker that has just been restarted is proving itself, and nobody would delete its topic afterwards.
-        let deadline = Instant::now() + if order.dry_run { Duration::ZERO } else { PROOF_ENDS_WITHIN };
-        while proof_topic_names(&self.giving_back.log.image()).next().is_some() && Instant::now() < deadline {
-            sleep(PROOF_POLL).await;
-        }
-        self.giving_back.run(order).await
-    }
-
-    /// Whether a rollback has begun, so that it is no fault if a broker is the controller in ZooKeeper.
-    pub fn is_rolling_back(&self) -> bool {
-        self.giving_back.may_have_given_back()
-    }
-
-    /// Returns once there is nothing left to control, because a rollback or a hand-over is done.
-    ///
-    /// # Errors
-    /// One of them stopped the migration but was not finished. The client that asked for it got the full failure.
-    pub async fn over(&self) -> Result<Ending, Failure> {
-        let mut over = self.giving_back.over.subscribe();
-        let over = over.wait_for(Option::is_some).await.map(|over| over.clone());
-        match over {
-            Ok(Some(Err(reason))) => {
-                Err(Failure::failed("the controller was stopped by a rollback or a hand-over that failed")
-                    .why(reason)
-                    .next("run the same command again to finish it"))
-            }
-            Ok(Some(Ok(ending))) => Ok(ending),
-            Ok(None) | Err(_) => std::future::pending().await,
-        }
     }
 }
 
@@ -414,94 +370,10 @@ pub enum Ending {
 /// How a rollback or a hand-over ended, once one has.
 pub(crate) type EndingResult = Option<Result<Ending, String>>;
 
-/// Rolls back without a running controller: opens the directory and, if dual-write was under way, first finishes what
-/// is half written, as a controller would.
-///
-/// # Errors
-/// As [`Controller::rollback`]; or the directory is in use, damaged or can't be read.
-pub async fn rollback_on_disk(
-    options: ControllerOptions,
-    data_dir: DataDir,
-    order: RollbackOrder,
-) -> Result<RollbackReport, Failure> {
-    let log = match KraftLog::open(options.log_options(&data_dir)).await {
-        Ok(log) => Arc::new(log) as Arc<dyn QuorumLog>,
-        // One of several controllers can't open its log alone, and need not once the rollback is done.
-        Err(error)
-            if error.kind() == ErrorKind::Invalid
-                && let Some(seal) = Seal::read(&data_dir.path)?.filter(Seal::is_done) =>
-        {
-            return look_again(options, data_dir, &seal, order, error).await;
-        }
-        Err(error) => return Err(not_opened_alone(error, &data_dir)),
-    };
-    let version = log.image().features().metadata_version().unwrap_or(options.metadata_version);
-    let connector = Arc::clone(&options.connector);
-    let quorum = Arc::<dyn QuorumLog>::clone(&log);
-    let store = Arc::new(zk_store(connector, &options.settings, quorum, version, options.deletions_share_max));
-    let zookeeper = options.connector.describe();
-    let work = Work::new(Arc::clone(&log), store, None, &data_dir, zookeeper, order, options.interceptor.as_ref());
-    let result = work.run_without_a_controller().await;
-    log.shutdown().await.map_err(|error| Failure::from(error).while_doing("the log did not close cleanly"))?;
-    match result? {
-        Some(report) => Ok(report),
-        None => {
-            drop(log);
-            with_a_controller(options, data_dir, order).await
-        }
-    }
-}
-
-/// Reports on a rollback that is done: whether a broker is the controller by now. The log, which could not be opened
-/// (`not_opened`), is only read.
-async fn look_again(
-    options: ControllerOptions,
-    data_dir: DataDir,
-    seal: &Seal,
-    order: RollbackOrder,
-    not_opened: Error,
-) -> Result<RollbackReport, Failure> {
-    let path = data_dir.path.clone();
-    let log = blocking("the log was not read", move || LogOnDisk::read(&path, None)).await?;
-    let version = log.image.features().metadata_version().unwrap_or(options.metadata_version);
-    let place = Where {
-        cluster_id: data_dir.cluster_id.clone(),
-        data_dir: Some(data_dir.path.display().to_string()),
-        zookeeper: options.connector.describe(),
-    };
-    // Brokers may have given replicas to any controller that has led: see `late_topics`.
-    let voters = || seal.voters.iter().copied().map(NodeId).collect();
-    let quorum = Arc::new(FixedQuorum::new(data_dir.quorum().identity(), voters()));
-    let store = Arc::new(zk_store(options.connector, &options.settings, quorum, version, None));
-    let ports = RollbackPorts {
-        log: Arc::new(LogAtRest(log)),
-        role: Arc::<ZkStore>::clone(&store),
-        keeper: Arc::new(SealKeeper::new(&data_dir.path, voters())),
-    };
-    let work = Work { ports, store, handle: None, place, order };
-    if work.plan_that_needs_a_controller().await?.is_some() {
-        // ZooKeeper holds the migration again, perhaps from a backup. Rolling that back takes a controller.
-        return Err(not_opened_alone(not_opened, &data_dir));
-    }
-    work.run().await
-}
-
-fn not_opened_alone(error: Error, data_dir: &DataDir) -> Failure {
-    let invalid = error.kind() == ErrorKind::Invalid;
-    let failure = not_opened(error, &data_dir.path, false);
-    if !invalid {
-        return failure;
-    }
-    failure.next(
-        "one of several controllers can't decide this alone: start all of them again, including those \
-         in which a rollback was begun, and run `rollback` on the one that leads",
-    )
-}
-
 /// Rolls back other controllers than ours, which have stopped.
 ///
 /// # Errors
-/// As [`Controller::rollback`].
+/// As [`crate::Controller::rollback`].
 pub async fn rollback_for_others(
     ports: RollbackPorts,
     store: Arc<ZkStore>,
@@ -510,22 +382,7 @@ pub async fn rollback_for_others(
     order: RollbackOrder,
 ) -> Result<RollbackReport, Failure> {
     let place = Where { cluster_id: cluster_id.to_owned(), data_dir: None, zookeeper };
-    Work { ports, store, handle: None, place, order }.run().await
-}
-
-async fn with_a_controller(
-    options: ControllerOptions,
-    data_dir: DataDir,
-    order: RollbackOrder,
-) -> Result<RollbackReport, Failure> {
-    // No broker is served meanwhile. Afterwards a broker is the controller again.
-    let options = ControllerOptions { unserved_brokers: true, registers_brokers: false, ..options };
-    let controller = Controller::open(options, data_dir).await?;
-    let result = controller.rollback(order).await;
-    let stopped = controller.stop().await;
-    let report = result?;
-    stopped?;
-    Ok(report)
+    RollbackJob::at_rest(ports, store, place, order).run().await
 }
 
 /// Checks ZooKeeper for a data directory that does not exist: there must be no trace of a migration.
@@ -571,52 +428,5 @@ pub fn sealed(data_dir: &Path) -> Option<String> {
     match Seal::read(data_dir) {
         Ok(seal) => seal.map(|seal| seal.says()),
         Err(failure) => Some(failure.to_string()),
-    }
-}
-
-#[cfg(test)]
-mod on_the_fake_zookeeper {
-    use std::collections::BTreeMap;
-
-    use kafka_config::Properties;
-    use metadata_core::id::NodeId;
-    use store_kraft::PeerOptions;
-    use store_zk::backup::Backup;
-    use store_zk::client::config::ZkSettings;
-    use store_zk::fake::FakeZooKeeper;
-
-    use super::*;
-    use crate::rollback::seal::ROLLBACK_FILE;
-
-    /// An operator who is told to start a broker and to check again has only this directory.
-    #[tokio::test]
-    async fn one_of_several_tells_by_itself_what_became_of_a_rollback() {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../store-zk/testdata/captured/kafka-3.9.2.jsonl");
-        let backup = Backup::parse(&std::fs::read_to_string(file).unwrap()).unwrap();
-        let connector = FakeZooKeeper::holding(&backup).connector().as_superuser();
-        let properties = Properties::new().with("zookeeper.connect", "localhost:2181");
-        let settings = ZkSettings::from_properties(&properties, &|_| Ok(String::new())).unwrap();
-        let cluster_id = crate::look_first(&connector).await.unwrap().cluster_id;
-        let outer = tempfile::tempdir().unwrap();
-        let path = outer.path().join("controller-3000");
-        let version = MetadataVersion::LATEST_PRODUCTION;
-        let data_dir = DataDir::prepare(&path, NodeId(3000), &cluster_id, version).unwrap();
-        let options = ControllerOptions::new(Arc::new(connector), settings);
-        let several = BTreeMap::from([3000, 3001, 3002].map(|id| (NodeId(id), format!("127.0.0.1:{}", id - 2999))));
-        let mut log_options = options.log_options(&data_dir);
-        log_options.peers = Some(PeerOptions::new("127.0.0.1:0", several));
-        KraftLog::open(log_options).await.unwrap().shutdown().await.unwrap();
-
-        let order = RollbackOrder { dry_run: false, election_max: Duration::ZERO, despite_brokers: false };
-        let begun = rollback_on_disk(options.clone(), data_dir.clone(), order).await.unwrap_err();
-        assert!(begun.lines().join("\n").contains("one of several controllers can't decide this alone"), "{begun}");
-        let seal = r#"{"version":1,"begun_ms":1,"done_ms":2,"stage":"MIGRATING","raised_to":8,"voters":[3000,3001,3002],"kept":[]}"#;
-        std::fs::write(path.join(ROLLBACK_FILE), seal).unwrap();
-        let report = rollback_on_disk(options, data_dir, order).await.unwrap();
-        assert_eq!(
-            (report.rolled_back, report.wrote, report.stage.as_str()),
-            (true, false, "GIVEN_BACK"),
-            "{report:?}"
-        );
     }
 }

@@ -8,6 +8,7 @@ use metadata_core::record::ZkMigrationState;
 use migration::rollback::RolledBack;
 use serde::{Deserialize, Serialize};
 
+use crate::report::by_name;
 use crate::rollback::seal::ROLLBACK_FILE;
 
 /// The cluster that is rolled back, and where its metadata is.
@@ -33,9 +34,11 @@ pub struct RollbackStep {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RollbackReport {
     /// The stage in which the rollback found the migration.
-    pub stage: String,
-    /// The migration state in the log, as Kafka spells it; `NONE` without a log.
-    pub migration_state: String,
+    #[serde(with = "by_name")]
+    pub stage: GiveBackStage,
+    /// The migration state in the log; `None` without a log.
+    #[serde(with = "by_name")]
+    pub migration_state: ZkMigrationState,
     /// Whether this is only the plan.
     pub dry_run: bool,
     /// Whether ZooKeeper no longer holds anything of this log.
@@ -103,8 +106,8 @@ impl RollbackReport {
         let partitions = &plan.partitions;
         let kept_in = place.data_dir.as_ref().map(|dir| format!("{dir}/{ROLLBACK_FILE}"));
         Self {
-            stage: plan.stage.name().to_owned(),
-            migration_state: state.to_string(),
+            stage: plan.stage,
+            migration_state: state,
             cluster_id: place.cluster_id,
             data_dir: place.data_dir,
             zookeeper: place.zookeeper,
@@ -177,8 +180,8 @@ impl RollbackReport {
 
     pub(crate) fn nothing(place: Where, now: &Governance) -> Self {
         let report = Self {
-            stage: GiveBackStage::NothingTaken.name().to_owned(),
-            migration_state: ZkMigrationState::None.to_string(),
+            stage: GiveBackStage::NothingTaken,
+            migration_state: ZkMigrationState::None,
             cluster_id: place.cluster_id,
             zookeeper: place.zookeeper,
             epoch: now.epoch.map(|epoch| epoch.0),

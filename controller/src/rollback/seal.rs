@@ -19,7 +19,7 @@ use metadata_core::give_back::{GiveBackPlan, KeptEntry, RollbackKeeper, Rollback
 use metadata_core::id::{NodeId, TimestampMs};
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Failure;
+use crate::failure::{Action, Failure, Remedy};
 
 /// The name of the file that seals a data directory.
 pub const ROLLBACK_FILE: &str = "rollback.json";
@@ -100,7 +100,7 @@ impl Seal {
             Err(error) => Err(unread(&file, &error, |path| path.symlink_metadata().is_ok())),
             Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| {
                 Failure::damaged(format!("{} is damaged", file.display())).because(&error).next(
-                    "a rollback of this data directory was begun: run `rollback` again after the file is restored, or use a new data \
+                    "a rollback of this data directory was begun: roll back again after the file is restored, or use a new data \
                      directory",
                 )
             }),
@@ -115,11 +115,8 @@ impl Seal {
     /// The seal in a sentence.
     pub fn says(&self) -> String {
         match self.done_ms {
-            Some(done) => format!("rolled back at {}; use a fresh --data-dir for a new migration", utc(done)),
-            None => format!(
-                "a rollback was begun at {} and may not be finished; run `rollback` again to finish it",
-                utc(self.begun_ms)
-            ),
+            Some(done) => format!("rolled back at {}; a new migration needs a new data directory", utc(done)),
+            None => format!("a rollback was begun at {} and may not be finished", utc(self.begun_ms)),
         }
     }
 
@@ -136,9 +133,9 @@ impl Seal {
         }
         let path = data_dir.display();
         let next = if seal.is_done() {
-            "for a new migration use a fresh --data-dir; this one may be kept for its log, or removed".to_owned()
+            "name a new one in log.dirs; this one may be kept for its log, or removed".into()
         } else {
-            format!("`zk2kraft rollback --data-dir {path}` finishes it")
+            Remedy::by(Action::RollBackWith(data_dir.to_owned()), "finish it")
         };
         Err(Failure::blocked(format!("no controller may start in {path}")).why(seal.says()).next(next))
     }
@@ -310,7 +307,7 @@ mod tests {
         let begun = Seal::check(dir.path(), false).unwrap_err();
         Seal::check(dir.path(), true).unwrap();
         assert_eq!(begun.exit(), Exit::Blocked);
-        assert!(begun.to_string().contains("run `rollback` again"), "{begun}");
+        assert!(begun.to_string().contains("may not be finished"), "{begun}");
         // An attempt whose answer was lost is repeated.
         keeper.begin(&plan(&[0xff, 0])).await.unwrap();
         keeper.seal(&plan(b"")).await.unwrap();
@@ -322,7 +319,7 @@ mod tests {
         assert_eq!((second.text.as_deref(), second.base64.as_deref()), (None, Some("/wA=")));
         let done = Seal::check(dir.path(), false).unwrap_err();
         Seal::check(dir.path(), true).unwrap_err();
-        assert!(done.to_string().contains("use a fresh --data-dir"), "{done}");
+        assert!(done.to_string().contains("needs a new data directory"), "{done}");
         // A second seal changes nothing.
         keeper.seal(&plan(b"")).await.unwrap();
         assert_eq!(Seal::read(dir.path()).unwrap().unwrap(), seal);
@@ -358,7 +355,7 @@ mod tests {
         fs::write(dir.path().join(ROLLBACK_FILE), "{\"version\":1,").unwrap();
         let refused = Seal::check(dir.path(), false).unwrap_err();
         assert_eq!(refused.exit(), Exit::Damaged);
-        assert!(refused.lines().join("\n").contains("next: "));
+        assert!(!refused.remedies().is_empty());
     }
 
     #[test]

@@ -5,7 +5,6 @@
 //! nor whether the operator is still connected: a leader that is elected in between starts the proof from the
 //! beginning.
 
-pub(crate) mod go;
 pub(crate) mod one_restart;
 pub(crate) mod proof;
 

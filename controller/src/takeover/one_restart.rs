@@ -1,19 +1,20 @@
 //! Whether a migration takes over brokers that run without migration settings.
 
-use crate::failure::Failure;
+use crate::failure::{Action, Failure};
 
 /// Refuses `go` if the controllers have no relay, because nothing waits for it then, and brokers
 /// that the controllers don't serve would be reported as taken over. `serves`: whether they serve any.
 pub(crate) fn not_taken_over_by_go(serves: bool) -> Failure {
-    let refused = Failure::blocked("`step go` can't take over any broker here")
+    let refused = Failure::blocked("no broker can be taken over by an order here")
         .why("the controllers' file has no key zk2kraft.relay.*");
     if serves {
         refused
             .why("brokers in migration mode are taken over automatically, once all of them have registered")
-            .next("`status` shows what the migration waits for")
+            .next_by(Action::ShowStatus, "see what the migration waits for")
     } else {
-        refused.why("they serve no broker").next(
-            "run `zk2kraft rollback`, then start the controllers with zk2kraft.relay.* and new data directories, and run `step go` again",
-        )
+        refused
+            .why("they serve no broker")
+            .next_by(Action::RollBack, "go back")
+            .next("then start the controllers with zk2kraft.relay.* and new data directories, and try again")
     }
 }

@@ -46,7 +46,7 @@ pub(crate) struct Standing {
     pub(crate) uncompared: BTreeSet<i32>,
     /// The highest broker epoch in `/brokers/ids` when the order was given. A run with a higher one has begun since.
     #[serde(default)]
-    pub(super) newest_run: i64,
+    pub(crate) newest_run: i64,
 }
 
 impl Standing {

@@ -13,7 +13,7 @@ use crate::report::served::{BROKERS_UNKNOWN, ServedReport};
 /// Everything that is missing, as sentences. The proof is owed to controller `own` by every broker in ZooKeeper mode
 /// that runs, that has replicas, or that this leader has `seen` since the order, except for those in `without`.
 /// `evidence` is that of the brokers in `/brokers/ids`; `None` while they are unknown.
-pub(super) fn lacks(
+pub(crate) fn lacks(
     image: &MetadataImage,
     evidence: Option<&BTreeMap<NodeId, Evidence>>,
     seen: &BTreeSet<NodeId>,
@@ -48,7 +48,7 @@ pub(crate) fn undeleted_topics(image: &MetadataImage) -> impl Iterator<Item = St
 
 /// Whether a broker has compared the topic ids on its disks with the log's, and found them equal. It does that for
 /// every replica in a LeaderAndIsr request (`ReplicaManager.becomeLeaderOrFollower`), except on a disk that has failed.
-pub(super) fn has_compared_ids(evidence: &Evidence) -> bool {
+pub(crate) fn has_compared_ids(evidence: &Evidence) -> bool {
     let has_accepted = evidence.delivery.as_ref().is_some_and(|it| it.answered_everything && it.refused.is_empty());
     has_accepted && evidence.failed_directory.is_none()
 }

@@ -16,8 +16,17 @@ pub struct ConfigChange {
     pub resource: String,
     /// The config's name.
     pub name: String,
-    /// How it was changed, and why.
+    /// Whether nothing takes its place.
+    pub is_left_out: bool,
+    /// Why it is left out, or else how it was changed.
     pub what: String,
+}
+
+impl ConfigChange {
+    /// What has become of the config.
+    pub fn describe(&self) -> String {
+        format!("{}{}", if self.is_left_out { "left out: " } else { "" }, self.what)
+    }
 }
 
 /// The configs that replace a config (itself, others, or none), and what was changed, if anything.
@@ -32,30 +41,38 @@ pub fn translate(record: ConfigRecord, is_set: impl Fn(&str) -> bool) -> (Vec<Co
         _ => return (vec![record], None),
     };
     let Some(name) = record.name.strip_prefix(prefix) else { return (vec![record], None) };
-    let change = |what: String| {
-        Some(ConfigChange { resource: resource(kind, &record.resource_name), name: record.name.clone(), what })
+    let change = |is_left_out, what: String| {
+        Some(ConfigChange {
+            resource: resource(kind, &record.resource_name),
+            name: record.name.clone(),
+            is_left_out,
+            what,
+        })
     };
     match name {
         "message.format.version" => {
-            (Vec::new(), change("left out: every message is written in the newest format".to_owned()))
+            (Vec::new(), change(true, "every message is written in the newest format".to_owned()))
         }
         "message.downconversion.enable" => {
-            (Vec::new(), change("left out: messages are no longer converted to older formats".to_owned()))
+            (Vec::new(), change(true, "messages are no longer converted to older formats".to_owned()))
         }
         "message.timestamp.difference.max.ms" => {
             // For each side Kafka uses the old one unless the side's own is set (KIP-937).
             let names = ["before", "after"].map(|side| format!("{prefix}message.timestamp.{side}.max.ms"));
             let names: Vec<String> = names.into_iter().filter(|name| !is_set(name)).collect();
-            let change = change(match names.as_slice() {
-                [] => "left out: the limits of both sides are set and take precedence".to_owned(),
-                names => format!("became {} of the same value", names.join(" and ")),
-            });
+            let change = change(
+                names.is_empty(),
+                match names.as_slice() {
+                    [] => "the limits of both sides are set and take precedence".to_owned(),
+                    names => format!("became {} of the same value", names.join(" and ")),
+                },
+            );
             (names.into_iter().map(|name| ConfigRecord { name, ..record.clone() }).collect(), change)
         }
         "segment.bytes" => {
             let value = record.value.as_deref().and_then(|value| value.trim().parse::<i64>().ok());
             let Some(value) = value.filter(|value| *value < SEGMENT_BYTES_MIN) else { return (vec![record], None) };
-            let change = change(format!("raised from {value} to {SEGMENT_BYTES_MIN}, the minimum in Kafka 4.x"));
+            let change = change(false, format!("raised from {value} to {SEGMENT_BYTES_MIN}, the minimum in Kafka 4.x"));
             (vec![ConfigRecord { value: Some(SEGMENT_BYTES_MIN.to_string()), ..record }], change)
         }
         _ => (vec![record], None),
@@ -163,7 +180,7 @@ mod tests {
         for (set, expected) in [(&[before][..], &[after][..]), (&[after], &[before]), (&[before, after], &[])] {
             let (made, change) = translate(old.clone(), |name| set.contains(&name));
             assert_eq!(made.iter().map(|it| it.name.as_str()).collect::<Vec<_>>(), expected, "{set:?}");
-            assert_eq!(change.unwrap().what.starts_with("left out"), expected.is_empty());
+            assert_eq!(change.unwrap().is_left_out, expected.is_empty());
         }
     }
 }

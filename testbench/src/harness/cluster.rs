@@ -152,6 +152,15 @@ impl<'a> Cluster<'a> {
         until("a controller leads", async || self.leading_controller().await.is_some()).await
     }
 
+    /// Waits until the controllers have begun with new logs after a trial.
+    pub(crate) async fn wait_until_controllers_wait_again(&self) -> Result<(), Failure> {
+        until("the controllers wait again", async || {
+            let status = self.operator.status().await;
+            status["driver_state"] == "WAIT_FOR_BROKERS" && status["on_trial"] == false
+        })
+        .await
+    }
+
     /// The controller that leads, according to `status`.
     pub(crate) async fn leading_controller(&self) -> Option<NodeId> {
         self.operator.status().await["quorum"]["leader"].as_i64()?.try_into().ok().map(NodeId)

@@ -1,6 +1,7 @@
 //! The parts of the tests with Kafka, and their results.
 
 use std::path::PathBuf;
+use zk2kraft::wording::FailureText as _;
 
 use clap::ValueEnum;
 use controller::failure::{Failure, Fields};

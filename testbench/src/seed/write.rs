@@ -309,6 +309,7 @@ mod on_the_fake {
 
     use super::super::SeedOptions;
     use super::*;
+    use zk2kraft::wording::FailureText as _;
 
     fn blueprint() -> Blueprint {
         Blueprint::new(SeedOptions { topics: 40, ..SeedOptions::default() }).unwrap()

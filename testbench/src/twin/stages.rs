@@ -109,11 +109,9 @@ impl Side<'_> {
         self.cluster.wait_until_in_sync().await
     }
 
-    /// A trial ends with the end of the controllers.
     pub(super) async fn try_takeover(&mut self) -> Result<(), Failure> {
         self.cluster.operator.require(&["go", "--trial", "2"]).await?;
-        self.wait_until_controllers_have_ended().await?;
-        self.start_controller(&[]).await
+        self.cluster.wait_until_controllers_wait_again().await
     }
 
     async fn wait_until_controllers_have_ended(&self) -> Result<(), Failure> {

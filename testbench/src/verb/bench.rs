@@ -107,6 +107,7 @@ mod tests {
     use crate::bench::append::report::tests::a_report as an_append;
     use crate::bench::failover::report::tests::a_report as a_failover;
     use crate::bench::settings::report::tests::a_report as a_settings;
+    use zk2kraft::wording::FailureText as _;
 
     /// The names of all fields of an object, including nested ones.
     fn names(value: &Value, found: &mut BTreeSet<String>) {
@@ -139,7 +140,7 @@ mod tests {
         let measured = Measured { failover: Some(a_failover(50, 600, false)), ..Measured::default() };
         let failure = measured.conclude(&shell).unwrap_err();
         assert_eq!(failure.exit(), Exit::Failed);
-        let fields = failure.into_fields();
+        let fields = failure.to_object();
         assert_eq!((&fields["append"], &fields["failover"]["growth"]), (&Value::Null, &12.0.into()));
     }
 }

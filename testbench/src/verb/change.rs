@@ -483,6 +483,7 @@ mod tests {
     use clap::Parser as _;
 
     use super::*;
+    use zk2kraft::wording::FailureText as _;
 
     #[derive(clap::Parser)]
     struct Command {

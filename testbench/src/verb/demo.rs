@@ -246,8 +246,8 @@ fn conclude(told: StoryReport, seeded: &Manifest, kept: Option<PathBuf>, shell: 
         ("ignored_znodes", told.verified.total.ignored.into()),
         ("divergent_znodes", told.verified.total.divergent.into()),
         ("families", serde_json::to_value(&told.verified.families).unwrap_or_default()),
-        ("migration_state", told.status.migration_state.clone().into()),
-        ("driver_state", told.status.driver_state.clone().into()),
+        ("migration_state", told.status.migration_state.to_string().into()),
+        ("driver_state", told.status.driver_state.map_or(controller::NOT_RUNNING, migration::State::name).into()),
         ("peak_resident_bytes", controller::peak_resident_bytes().into()),
         ("data_dir", kept.as_ref().map(|dir| dir.display().to_string()).into()),
         ("differences", serde_json::to_value(&told.verified.differences).unwrap_or_default()),
@@ -285,7 +285,8 @@ fn conclude(told: StoryReport, seeded: &Manifest, kept: Option<PathBuf>, shell: 
         ))
         .say(format!(
             "  log state {}, driver state {}: nothing was lost",
-            told.status.migration_state, told.status.driver_state
+            told.status.migration_state,
+            told.status.driver_state.map_or(controller::NOT_RUNNING, migration::State::name)
         ));
     if let Some(dir) = &kept {
         outcome = outcome.say(format!("  the log is in {0}: try `cargo xtask tool dump-log {0}`", dir.display()));

@@ -94,7 +94,7 @@ async fn a_hand_over_waits_until_the_scraper_has_seen_the_finalization_and_can_b
     waiting().await.0.kill().await.unwrap();
     // The audit log has one line for the request, and one for its result.
     let audit = || fs::read_to_string(cluster.file("data/audit.jsonl")).unwrap();
-    while audit().matches("hand-over --to").count() < 2 {
+    while audit().matches("hand over to").count() < 2 {
         sleep(Duration::from_millis(50)).await;
     }
     assert!(audit().contains("interrupted before the hand-over began"), "{}", audit());

@@ -74,7 +74,7 @@ async fn a_leader_that_sleeps_is_replaced_and_wakes_up_as_a_follower() {
         let follows = |view: &FleetView| {
             view.answering().any(|(id, status)| {
                 id == old
-                    && status.driver_state == "INACTIVE"
+                    && status.driver_state == Some(migration::State::Inactive)
                     && status.quorum.as_ref().is_some_and(|it| it.leader == Some(new.0))
             })
         };

@@ -19,7 +19,7 @@ async fn leader_cut_off(number: u64, from: From) {
     trio.leader_among(&[new]).await;
 
     // It knows that it is no longer the leader.
-    trio.until(old, "it no longer acts", |status| status.driver_state == "INACTIVE").await;
+    trio.until(old, "it no longer acts", |status| status.driver_state == Some(migration::State::Inactive)).await;
     trio.make(old, "by-the-old-one").await.unwrap_err();
 
     trio.repair(old, from);
@@ -94,7 +94,7 @@ async fn when_nobody_reaches_zookeeper_nobody_resigns_and_it_gets_everything_aft
     for id in IDS {
         trio.cut(id, From::ZooKeeper);
     }
-    trio.until(leader, "it has noticed", |status| status.driver_state != "DUAL_WRITE").await;
+    trio.until(leader, "it has noticed", |status| status.driver_state != Some(migration::State::DualWrite)).await;
     // Longer than a leader waits for ZooKeeper.
     trio.until(leader, "it has waited", |status| status.waiting_ms > Some(8_000)).await;
     let quorum = trio.of(leader).status().await.quorum.unwrap();

@@ -1,5 +1,6 @@
 //! What operators do with a quorum: mismatched flags, adding and removing voters.
 
+use metadata_core::record::ZkMigrationState;
 use std::time::Duration;
 
 use controller::RollbackOrder;
@@ -34,7 +35,10 @@ async fn the_migration_begins_when_all_voters_have_the_flag_and_the_same_zookeep
     assert!(IDS.iter().any(|other| *other != id && reason.contains(&other.to_string())), "{reason}");
     for id in IDS {
         let status = trio.of(id).status().await;
-        assert!(["NONE", "PRE_MIGRATION"].contains(&status.migration_state.as_str()), "nothing is copied");
+        assert!(
+            matches!(status.migration_state, ZkMigrationState::None | ZkMigrationState::PreMigration),
+            "nothing is copied"
+        );
     }
     for id in IDS {
         trio.stop(id).await;

@@ -237,7 +237,7 @@ impl Trio {
         let mut words = Vec::new();
         for (id, controller) in &self.controllers {
             let status = controller.status().await;
-            words.push(format!("{id}: {} {:?} {:?}", status.driver_state, status.reason, status.quorum));
+            words.push(format!("{id}: {:?} {:?} {:?}", status.driver_state, status.reason, status.quorum));
         }
         words
     }
@@ -345,5 +345,5 @@ pub(crate) fn topic_named(name: &str) -> Change {
 /// Whether it leads, as far as it knows, and ZooKeeper is up to date.
 pub(crate) fn dual_writes(status: &StatusReport) -> bool {
     let leads = status.quorum.as_ref().is_some_and(|quorum| quorum.leader == Some(status.node_id));
-    leads && status.driver_state == "DUAL_WRITE" && status.lag_records == Some(0)
+    leads && status.driver_state == Some(migration::State::DualWrite) && status.lag_records == Some(0)
 }

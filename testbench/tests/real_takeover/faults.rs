@@ -148,12 +148,17 @@ async fn a_broker_that_does_not_do_its_part_is_named_with_it_and_the_takeover_is
 async fn a_trial_is_taken_back_though_all_is_well() {
     let old = OldCluster::start(3, 0).await;
     let before = epoch(&old).await;
-    let controller = old.controller().await;
+    let _controller = old.controller().await;
     let (ended, acknowledged) = go(&old, &["--trial", "2"]).await;
     assert_eq!(ended.code, Some(0), "{ended:#?}");
-    controller.ends().await;
     assert!(epoch(&old).await > before);
     is_taken_back(&old, &acknowledged).await;
+    let waits_again = async {
+        while old.cluster.ask("status", &[]).await.object["driver_state"] != "WAIT_FOR_BROKERS" {
+            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(std::time::Duration::from_secs(120), waits_again).await.expect("the controller waits again");
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Prints to stdout and stderr.
 
+use crate::wording::FailureText as _;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::sync::LazyLock;
@@ -89,7 +90,7 @@ impl Shell {
                     log::complaint(&line);
                 }
                 let exit = failure.exit();
-                self.object(false, failure.into_fields());
+                self.object(false, failure.to_object());
                 exit
             }
         }

@@ -178,6 +178,7 @@ fn read(file: &Path) -> Result<String, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wording::FailureText as _;
 
     fn args(zookeeper: Option<&str>, config: Option<&Path>) -> ZooKeeperArgs {
         ZooKeeperArgs {

@@ -1,7 +1,7 @@
 //! The status of a migration by Kafka's own controllers, for people and for programs.
 
+use crate::wording::counted;
 use controller::failure::Failure;
-use controller::words::counted;
 use serde::Serialize;
 
 use super::directory::KafkaDir;

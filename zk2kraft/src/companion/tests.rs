@@ -109,7 +109,7 @@ mod on_files {
 
         let done = rollback(&dir, &zookeeper, order, &reporter).await.unwrap();
         assert_eq!(
-            (done.stage.as_str(), done.elected.is_some(), done.troubles.len()),
+            (done.stage.name(), done.elected.is_some(), done.troubles.len()),
             ("MIGRATING", true, 0),
             "{done:#?}"
         );

@@ -1,5 +1,6 @@
 //! Finds the controller that leads, on this machine or on others, and asks it.
 
+use crate::wording::FailureText as _;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -297,7 +298,7 @@ mod on_files {
     #[tokio::test]
     async fn each_machine_gets_one_line_with_what_it_said_and_advice_is_given_once() {
         let failure = || Failure::failed("/d is closed").why("permission denied").next("use sudo");
-        let (there, line) = (failure(), controller::control::failure_line(failure()).unwrap());
+        let (there, line) = (failure(), controller::control::failure_line(&failure()).unwrap());
         let ours = refusal(&String::from_utf8(line).unwrap(), 1).await;
         assert_eq!(ours.reasons(), ["a", "b"].map(|host| format!("{host}: {there}")));
         assert_eq!(ours.steps().iter().filter(|step| *step == "use sudo").count(), 1);

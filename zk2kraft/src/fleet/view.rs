@@ -58,7 +58,9 @@ impl FleetView {
 
     /// The leader, once it dual-writes and ZooKeeper lacks nothing.
     pub fn dual_writer(&self) -> Option<(NodeId, &StatusReport)> {
-        self.leader().filter(|(_, status)| status.driver_state == "DUAL_WRITE" && status.lag_records == Some(0))
+        self.leader().filter(|(_, status)| {
+            status.driver_state == Some(migration::State::DualWrite) && status.lag_records == Some(0)
+        })
     }
 
     /// A line for each controller, for people.

@@ -52,7 +52,7 @@ impl<'a> BrokerHost<'a> {
         let elsewhere = format!("if it is not on {host}, correct its line under [brokers.hosts] in {FILE_NAME}");
         let path = file.brokers.config.replace("{id}", &id.to_string());
         let reading = async { BrokerMachine::read(Machine::new(&file.reach, host)?, Some(&path)).await };
-        let found = reading.await.map_err(|failure| failure.next(&elsewhere))?;
+        let found = reading.await.map_err(|failure| failure.next(elsewhere.clone()))?;
         if let Some(other) = found.config.id().filter(|other| *other != id) {
             let failure = Failure::failed(format!("{host}:{path} is the file of broker {other}"));
             return Err(failure

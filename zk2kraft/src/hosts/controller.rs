@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use crate::wording::failure_of_object;
 use checks::{MachineFacts, MachineFault};
-use controller::control::{Request, failure_of_object};
+use controller::control::Request;
 use controller::failure::Failure;
 use controller::hand_over::{HandedOver, KafkaRelease};
 use controller::{Seal, StatusReport};
@@ -383,7 +384,7 @@ impl<'a> ControllerHost<'a> {
             .await?;
         match serde_json::from_str::<Value>(&output.text("object")) {
             Ok(Value::Object(fields)) if fields.get("ok") != Some(&Value::Bool(true)) => {
-                Err(failure_of_object(fields).while_doing(format!("on {}", self.host())))
+                Err(failure_of_object(&fields).while_doing(format!("on {}", self.host())))
             }
             Ok(object) => Ok(object),
             Err(_) => {

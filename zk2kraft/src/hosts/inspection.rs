@@ -1,5 +1,6 @@
 //! Turns what `inspect_machine`, `run_kafka_tool` and `try_ports` report into facts.
 
+use crate::wording::FailureText as _;
 use std::time::SystemTime;
 
 use checks::{MachineFacts, MachineFault};

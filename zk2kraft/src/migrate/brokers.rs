@@ -1,7 +1,7 @@
 //! The stage `brokers`.
 
+use crate::wording::counted;
 use controller::failure::Failure;
-use controller::words::counted;
 
 use super::Migration;
 use crate::roll::{BrokerAccess, Roll, RollOrder};

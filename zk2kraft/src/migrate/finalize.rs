@@ -25,8 +25,12 @@ impl Migration<'_> {
     pub(super) async fn check_finalization(&self) -> Result<Vec<String>, Failure> {
         self.find_release().await?;
         try_join_all(self.hosts.iter().map(ControllerHost::check_kafka)).await?;
-        let report: FinalizeReport =
-            self.controllers.leader().await?.ask(&Request::CheckFinalize { despite_brokers: false }).await?;
+        let report: FinalizeReport = self
+            .controllers
+            .leader()
+            .await?
+            .ask(&Request::CheckFinalize { despite_brokers: self.despite_brokers })
+            .await?;
         Ok(report.checked.iter().flat_map(describe_finalization).collect())
     }
 
@@ -38,7 +42,11 @@ impl Migration<'_> {
             "nothing was finalized",
         )
         .await?;
-        self.controllers.leader().await?.ask::<FinalizeReport>(&Request::Finalize { despite_brokers: false }).await?;
+        self.controllers
+            .leader()
+            .await?
+            .ask::<FinalizeReport>(&Request::Finalize { despite_brokers: self.despite_brokers })
+            .await?;
         self.shell.say_with_time("finalized: ZooKeeper is no longer written to, and can be shut down");
         Ok(())
     }

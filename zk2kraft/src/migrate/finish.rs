@@ -86,8 +86,8 @@ impl Migration<'_> {
 
     /// Who has asked the controllers for what, as lines of JSON.
     pub(super) async fn read_audit_logs(&self, survey: &Survey) -> Result<Vec<u8>, Failure> {
-        let reachable = self.hosts.iter().zip(&survey.machines).filter(|(_, it)| it.state.is_ok());
-        Ok(try_join_all(reachable.map(|(host, _)| host.read_audit_log())).await?.concat())
+        let reachable = self.hosts_where(survey, |_| true);
+        Ok(try_join_all(reachable.into_iter().map(|host| host.read_audit_log())).await?.concat())
     }
 
     /// The page of `report`, made on a machine that has the log.

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::survey::Survey;
 use super::{LOOK_EVERY, Migration};
-use crate::hosts::{ControllerHost, DataDirState, OwnProgram};
+use crate::hosts::{ControllerHost, ControllerState, DataDirState, OwnProgram};
 
 /// The controllers may wait 70 s for Prometheus before they hand over.
 const LEFT_WITHIN: Duration = Duration::from_secs(150);
@@ -25,8 +25,8 @@ const FOLLOWED_WITHIN: Duration = Duration::from_secs(20);
 /// How long Kafka's controllers may take to read the log, and to elect a leader.
 const LED_WITHIN_SECONDS: &str = "300";
 
-fn is_ours(state: DataDirState) -> bool {
-    state == DataDirState::Ours
+fn is_ours(state: &ControllerState) -> bool {
+    state.data_dir == DataDirState::Ours
 }
 
 impl Migration<'_> {
@@ -40,16 +40,10 @@ impl Migration<'_> {
         })
     }
 
-    /// The machines whose directories are in such a state.
-    fn hosts_with(&self, survey: &Survey, is_meant: fn(DataDirState) -> bool) -> Vec<&ControllerHost<'_>> {
-        let meant = self.hosts.iter().zip(&survey.machines).filter(|(_, it)| it.data_dir().is_some_and(is_meant));
-        meant.map(|(host, _)| host).collect()
-    }
-
     pub(super) async fn check_hand_over(&self, survey: &Survey) -> Result<KafkaRelease, Failure> {
         let release = self.find_release().await?;
-        try_join_all(self.hosts_with(survey, is_ours).into_iter().map(ControllerHost::check_kafka)).await?;
-        let request = Request::HandOver { release, dry_run: true, despite_brokers: false };
+        try_join_all(self.hosts_where(survey, is_ours).into_iter().map(ControllerHost::check_kafka)).await?;
+        let request = Request::HandOver { release, dry_run: true, despite_brokers: self.despite_brokers };
         let report: HandOverReport = self.controllers.leader().await?.ask(&request).await?;
         report.notes.iter().for_each(|note| self.shell.say(format_args!("note: {note}")));
         Ok(release)
@@ -60,21 +54,18 @@ impl Migration<'_> {
     /// # Errors
     /// The hand-over is refused, a machine can't be reached, or Kafka's controllers don't lead in time.
     pub(crate) async fn hand_over(&self) -> Result<(), Failure> {
-        let survey = self.survey().await;
+        let mut survey = self.survey().await;
         if !survey.is_any_given() {
             survey.require_all_machines()?;
             self.hand_log_over(&survey).await?;
+            survey = self.survey().await;
         }
-        self.start_kafka_everywhere(&self.survey().await).await?;
+        self.start_kafka_everywhere(&survey).await?;
         let survey = self.survey().await;
         survey.require_all_machines()?;
         let release = self.find_release().await?;
-        let unchecked = self
-            .hosts
-            .iter()
-            .zip(&survey.machines)
-            .filter(|(_, it)| it.state.as_ref().is_ok_and(|it| it.has_files_set_aside && it.has_program));
-        let results = try_join_all(unchecked.map(|(host, _)| {
+        let unchecked = self.hosts_where(&survey, |it| it.has_files_set_aside && it.has_program);
+        let results = try_join_all(unchecked.into_iter().map(|host| {
             let flags = shell_command!(
                 "--to {} --wait {} --broker-client-config {}",
                 release.to_string(),
@@ -99,7 +90,9 @@ impl Migration<'_> {
     /// majority that has the log.
     async fn replace_lost_logs(&self, partitions: u64) -> Result<(), Failure> {
         let survey = self.survey().await;
-        for host in self.hosts_with(&survey, |it| matches!(it, DataDirState::Absent | DataDirState::RolledBack)) {
+        for host in
+            self.hosts_where(&survey, |it| matches!(it.data_dir, DataDirState::Absent | DataDirState::RolledBack))
+        {
             let lack = format!("{} has no log in {}", host.host(), self.setup.file.controllers.data_dir(host.id));
             if survey.count(|it| it == DataDirState::Kafkas) * 2 <= self.hosts.len() {
                 return Err(Failure::blocked(lack)
@@ -121,14 +114,14 @@ impl Migration<'_> {
 
     /// Each machine waits by itself for its controller to stop, so the cluster gets Kafka's even if this process is killed.
     async fn hand_log_over(&self, survey: &Survey) -> Result<(), Failure> {
-        let (release, hosts) = (self.check_hand_over(survey).await?, self.hosts_with(survey, is_ours));
+        let (release, hosts) = (self.check_hand_over(survey).await?, self.hosts_where(survey, is_ours));
         let partitions = survey.newest_status().map_or(0, |it| it.partitions);
         try_join_all(hosts.iter().map(|host| host.prepare_kafka(partitions))).await?;
         self.shell.say_with_time(format_args!(
             "handing over to Kafka {release}; new topics and elections wait until its controllers run"
         ));
         let mut starts = pin!(join_all(hosts.iter().map(|host| host.start_kafka(LEFT_WITHIN))));
-        let request = Request::HandOver { release, dry_run: false, despite_brokers: false };
+        let request = Request::HandOver { release, dry_run: false, despite_brokers: self.despite_brokers };
         let asking = async { self.controllers.leader().await?.ask::<HandOverReport>(&request).await };
         let silent = |_| Failure::failed("the active controller does not answer").next("run the same command again");
         let mut asking = pin!(async { timeout(LEFT_WITHIN, asking).await.map_err(silent)? });
@@ -147,8 +140,8 @@ impl Migration<'_> {
 
     /// The directories that were handed over come first, because one that was left behind may lack the end of the log.
     async fn start_kafka_everywhere(&self, survey: &Survey) -> Result<(), Failure> {
-        let in_state = |is_meant| self.hosts_with(survey, is_meant).into_iter();
-        let started = join_all(in_state(DataDirState::is_given).map(|host| host.start_kafka(Duration::ZERO))).await;
+        let given = self.hosts_where(survey, |it| it.data_dir.is_given());
+        let started = join_all(given.into_iter().map(|host| host.start_kafka(Duration::ZERO))).await;
         let is_majority = 2 * started.len() > self.hosts.len();
         let follow = async |host: &ControllerHost<'_>| {
             if !is_majority {
@@ -172,7 +165,7 @@ impl Migration<'_> {
             }
             host.start_kafka(Duration::ZERO).await.map(drop)
         };
-        let followed = join_all(in_state(is_ours).map(follow)).await;
+        let followed = join_all(self.hosts_where(survey, is_ours).into_iter().map(follow)).await;
         started.into_iter().map(|it| it.map(drop)).chain(followed).collect()
     }
 }

@@ -25,7 +25,7 @@ pub(crate) use self::survey::{Stage, Survey};
 pub(crate) use self::way_back::WayBack;
 use crate::cli::{Interrupt, Shell, confirm};
 use crate::fleet::ControllersArgs;
-use crate::hosts::ControllerHost;
+use crate::hosts::{ControllerHost, ControllerState};
 use crate::roll::RollOrder;
 use crate::setup::Setup;
 
@@ -51,6 +51,8 @@ pub(crate) struct Migration<'a> {
     shell: &'a Shell,
     /// Whether every question is answered with yes.
     is_confirmed: bool,
+    /// Whether the finalization and the hand-over go on without the settings of brokers that don't answer.
+    despite_brokers: bool,
     /// Whether the cluster is too large for a backup on the way; `None` until this run has checked it.
     is_large: Cell<Option<bool>>,
 }
@@ -65,7 +67,27 @@ impl<'a> Migration<'a> {
         shell: &'a Shell,
     ) -> Result<Self, Failure> {
         let (hosts, controllers) = (ControllerHost::all(&setup.file)?, ControllersArgs::of_file(&setup.file));
-        Ok(Self { setup, hosts, controllers, interrupt, shell, is_confirmed, is_large: Cell::new(None) })
+        Ok(Self {
+            setup,
+            hosts,
+            controllers,
+            interrupt,
+            shell,
+            is_confirmed,
+            despite_brokers: false,
+            is_large: Cell::new(None),
+        })
+    }
+
+    /// The same, but brokers need not answer before the finalization and the hand-over.
+    pub(crate) fn despite_brokers(self, despite_brokers: bool) -> Self {
+        Self { despite_brokers, ..self }
+    }
+
+    /// The machines that answer, and show such a state.
+    fn hosts_where(&self, survey: &Survey, is_meant: impl Fn(&ControllerState) -> bool) -> Vec<&ControllerHost<'a>> {
+        let meant = self.hosts.iter().zip(&survey.machines).filter(|(_, it)| it.state.as_ref().is_ok_and(&is_meant));
+        meant.map(|(host, _)| host).collect()
     }
 
     pub(crate) async fn survey(&self) -> Survey {
@@ -151,7 +173,7 @@ impl<'a> Migration<'a> {
             self.shell.say_with_time("waiting for the end of a takeover or a trial that is under way");
             tokio::time::sleep(10 * LOOK_EVERY).await;
         }
-        // The controllers stop if they give the role back.
+        // The controllers stop if a takeover fails.
         self.start_controllers().await
     }
 

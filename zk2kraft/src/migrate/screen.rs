@@ -1,7 +1,7 @@
 //! The screen that `status` and `migrate` show. Pure.
 
+use crate::wording::labelled_lines;
 use controller::StatusReport;
-use controller::failure::labelled_lines;
 use controller::roll::RollReport;
 
 use super::survey::{Stage, Survey, SurveyedMachine};

@@ -1,5 +1,6 @@
 //! What the controllers' machines show, and the stage that follows from it.
 
+use crate::wording::FailureText as _;
 use clap::ValueEnum;
 use controller::StatusReport;
 use controller::failure::Failure;
@@ -66,7 +67,7 @@ pub(crate) struct Survey {
 }
 
 fn is_copied(status: &StatusReport) -> bool {
-    status.zookeeper_may_go || status.migration_state == ZkMigrationState::Migration.to_string()
+    status.zookeeper_may_go || status.migration_state == ZkMigrationState::Migration
 }
 
 impl Survey {
@@ -118,7 +119,8 @@ impl Survey {
     pub(crate) fn is_quorum_complete(&self) -> bool {
         let is_in_step =
             self.leader().and_then(|it| it.quorum.as_ref()).is_some_and(|quorum| quorum.out_of_step().is_empty());
-        is_in_step && self.statuses().count() == self.machines.len()
+        is_in_step
+            && self.machines.iter().all(|it| it.status().is_some() && it.data_dir() != Some(DataDirState::RolledBack))
     }
 
     /// Whether there is still a way back; `None` if that is not known, because no controller leads that may have a log.
@@ -207,7 +209,7 @@ pub(super) mod tests {
     }
 
     pub(in crate::migrate) fn copy(status: &mut StatusReport, in_kraft_mode: &[i32], remaining: &[i32]) {
-        status.migration_state = ZkMigrationState::Migration.to_string();
+        status.migration_state = ZkMigrationState::Migration;
         status.modes =
             BrokerModes { in_kraft_mode: in_kraft_mode.to_vec(), remaining: remaining.to_vec(), fenced: Vec::new() };
     }

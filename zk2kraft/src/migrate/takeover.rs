@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use crate::wording::counted;
 use chrono::Utc;
 use controller::GoOrder;
 use controller::control::Request;
 use controller::failure::Failure;
-use controller::words::counted;
 
 use super::Migration;
 use crate::backup;
@@ -66,7 +66,7 @@ impl Migration<'_> {
         self.shell.say_with_time("taking over");
         let taken = self.controllers.go(&Request::Go { order: GoOrder { trial_seconds, ..GoOrder::default() } }).await;
         if taken.is_err() || trial_seconds.is_some() {
-            // They stop when they give the role back.
+            // After a trial they begin with new logs, and after a takeover that has failed they stop.
             let started = self.start_controllers().await;
             let report = taken?;
             self.shell.say_with_time(format_args!(

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::wording::counted;
 use controller::control::Request;
 use controller::failure::Failure;
 use controller::roll::{RollQuestion, RollReport};
-use controller::words::counted;
 use controller::{RollbackReport, StatusReport};
 use futures::future::try_join_all;
 use futures::stream::{self, StreamExt as _};
@@ -251,12 +251,8 @@ impl Migration<'_> {
 
     /// The last steps of a rollback need no controller, and an interrupted run may have left them out.
     async fn check_rollback_again(&self, survey: &Survey) -> Result<(), Failure> {
-        let sealed = self
-            .hosts
-            .iter()
-            .zip(&survey.machines)
-            .find(|(_, it)| it.state.as_ref().is_ok_and(|it| it.data_dir == DataDirState::RolledBack));
-        let Some((host, _)) = sealed else { return Ok(()) };
+        let sealed = self.hosts_where(survey, |it| it.data_dir == DataDirState::RolledBack);
+        let Some(host) = sealed.first() else { return Ok(()) };
         host.stop().await?;
         host.run_verb(shell_command!("rollback --zookeeper-config {}", host.own_file())).await.map(drop)
     }
@@ -264,8 +260,7 @@ impl Migration<'_> {
     /// ZooKeeper is asked once the controllers have stopped, because until then one could still take over.
     async fn remove_controllers(&self) -> Result<(), Failure> {
         let survey = self.survey().await;
-        let reachable =
-            || self.hosts.iter().zip(&survey.machines).filter(|(_, it)| it.state.is_ok()).map(|(host, _)| host);
+        let reachable = || self.hosts_where(&survey, |_| true).into_iter();
         if !self.is_zookeeper_untouched().await? {
             return Err(Failure::blocked("ZooKeeper still shows a migration, so no controller was removed")
                 .next("run the same command again"));

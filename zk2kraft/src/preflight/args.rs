@@ -118,7 +118,7 @@ impl CheckArgs {
     ///
     /// # Errors
     /// ZooKeeper or a file on this machine can't be read.
-    pub(crate) async fn examine(&self, shell: &Shell) -> Result<Examined, Failure> {
+    pub(crate) async fn examine(&self, shell: &Shell) -> Result<Examination, Failure> {
         let zookeeper = backup::live_or_kept(&self.zookeeper, self.from.as_deref(), shell)?;
         let mut controllers = self.way.controllers(&self.zookeeper)?;
         if controllers.ids.is_empty() {
@@ -130,7 +130,7 @@ impl CheckArgs {
         if let Some(setup) = &self.zookeeper.setup {
             add_machines(setup, &security, &mut cluster.facts).await?;
         }
-        Ok(Examined { findings: check_all(&cluster.facts), zookeeper, cluster })
+        Ok(Examination { findings: check_all(&cluster.facts), zookeeper, cluster })
     }
 
     /// The ZooKeeper, if the flags name a live one.
@@ -152,13 +152,13 @@ impl CheckArgs {
 }
 
 /// What was looked at, and what was found.
-pub(crate) struct Examined {
+pub(crate) struct Examination {
     pub(crate) zookeeper: ZooKeeper,
     pub(crate) cluster: Cluster,
     pub(crate) findings: Vec<Finding>,
 }
 
-impl Examined {
+impl Examination {
     /// Whether it takes minutes to read every znode with its access list, as a backup and a rehearsal do.
     pub(crate) fn is_large(&self) -> bool {
         self.cluster.facts.image.as_ref().is_some_and(|image| image.topics().partition_count() > PARTITIONS_READ_MAX)

@@ -61,10 +61,11 @@ pub async fn gather(
     files: Vec<BrokerFile>,
     security: &ChannelSecurity,
 ) -> Result<Cluster, Failure> {
-    let Cluster { summary, mut facts } = gather_without_metadata(zookeeper, controllers, security).await?;
+    let Cluster { summary, mut facts } = gather_from_brokers(zookeeper, controllers, security).await?;
     facts.zookeeper.traces = at_work(zookeeper.connector.as_ref()).await?;
     (facts.zookeeper.foreign_znodes, facts.zookeeper.old_consumers) = find_other_users(zookeeper).await?;
-    import_metadata(zookeeper, &summary.cluster_id, &mut facts).await?;
+    let importing = import_metadata(zookeeper, &summary.cluster_id, &mut facts);
+    (facts.zookeeper.access_lists, ()) = tokio::try_join!(read_access_lists(zookeeper), importing)?;
     let registrations = &facts.zookeeper.registrations;
     facts.brokers.unreachable = find_unreachable(registrations).await;
     if let Some(image) = &facts.image {
@@ -86,9 +87,12 @@ pub async fn gather_without_metadata(
     security: &ChannelSecurity,
 ) -> Result<Cluster, Failure> {
     let mut cluster = gather_from_brokers(zookeeper, controllers, security).await?;
-    let lists = AccessLists::read(zookeeper.connector.as_ref(), &zookeeper.settings.client).await;
-    cluster.facts.zookeeper.access_lists = lists.map_err(refused)?;
+    cluster.facts.zookeeper.access_lists = read_access_lists(zookeeper).await?;
     Ok(cluster)
+}
+
+async fn read_access_lists(zookeeper: &ZooKeeper) -> Result<AccessLists, Failure> {
+    AccessLists::read(zookeeper.connector.as_ref(), &zookeeper.settings.client).await.map_err(refused)
 }
 
 /// The part of that which does not grow with the number of partitions.

@@ -11,7 +11,7 @@ mod rest;
 mod tests;
 mod verdict;
 
-pub(crate) use self::args::{CheckArgs, Examined, WayArgs};
+pub(crate) use self::args::{CheckArgs, Examination, WayArgs};
 pub use self::gather::{Cluster, gather, gather_from_brokers, gather_without_metadata, read_dynamic_configs};
 pub use self::rest::rest;
 pub(crate) use self::verdict::{Verdict, by_severity, mention_unasked_brokers};

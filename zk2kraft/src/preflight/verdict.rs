@@ -1,10 +1,10 @@
 //! The findings in words.
 
+use crate::wording::counted;
 use checks::{BrokerFacts, Group, Severity, grouped};
 use controller::failure::Failure;
-use controller::words::counted;
 
-use super::Examined;
+use super::Examination;
 
 /// How many groups are shown for a code; `--json` has all findings.
 const SHOWN_MAX: usize = 10;
@@ -21,7 +21,7 @@ pub(crate) struct Verdict {
 }
 
 impl Verdict {
-    pub(crate) fn of(Examined { cluster, findings, .. }: &Examined) -> Self {
+    pub(crate) fn of(Examination { cluster, findings, .. }: &Examination) -> Self {
         let (mut groups, seen, facts) = (grouped(findings), &cluster.summary, &cluster.facts);
         let blockers = findings.iter().filter(|finding| finding.severity == Severity::Blocker).count();
         let partitions =

@@ -1,9 +1,9 @@
 //! The report as a page that needs nothing else: it runs no script, and fetches nothing. Marks have a shape and a word
 //! besides their colour. For a cluster of any size it fits on two sheets of paper, because each thing is said once.
 
+use crate::wording::counted;
 use checks::{Finding, Group, Severity, Subject, grouped, named};
 use chrono::DateTime;
-use controller::words::counted;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use metadata_core::id::NodeId;
 

@@ -10,19 +10,20 @@ mod pace;
 mod step;
 mod waits;
 
+use crate::wording::FailureText as _;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
 
+use crate::wording::counted;
 use checks::{Facts, Severity, Stage, check};
 use chrono::Local;
 use controller::audit::operator;
 use controller::control::Request;
 use controller::failure::{Exit, Failure, refuse};
 use controller::roll::{BeforeRestart, RollQuestion, RollReport};
-use controller::words::counted;
 use futures::future::{join_all, try_join_all};
 use futures::stream::{self, StreamExt as _};
 use kafka_config::kraft_mode::refusals;

@@ -98,6 +98,7 @@ async fn check(args: &Args, shell: &Shell) -> VerbResult {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wording::FailureText as _;
 
     #[test]
     fn every_code_is_explained() {

@@ -70,7 +70,7 @@ pub(crate) async fn run(args: Args) -> VerbResult {
         Err(failure) => {
             // The verb at the other end reads it as an answer.
             let what = failure.to_string();
-            output.write_all(&control::failure_line(failure)?).await.and(output.flush().await).map_err(lost)?;
+            output.write_all(&control::failure_line(&failure)?).await.and(output.flush().await).map_err(lost)?;
             return Err(Failure::failed(what));
         }
     };

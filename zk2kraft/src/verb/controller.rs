@@ -5,13 +5,13 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::wording::counted;
 use checks::{Facts, Procedure, Stage, check};
 use clap::ValueEnum;
+use controller::MonitoringServer;
 use controller::control::{ControlServer, Request, ask};
 use controller::failure::{Failure, blocking, refuse};
 use controller::hand_over::{HandedOver, KAFKA_PROPERTIES};
-use controller::monitoring::MonitoringServer;
-use controller::words::counted;
 use controller::{
     Controller, ControllerOptions, DataDir, Interceptor, LogOnDisk, Seal, StatusReport, describe_controller,
     look_if_reachable, peak_resident_bytes, set_aside,
@@ -24,7 +24,7 @@ use tokio::time::timeout;
 
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, raise_open_files_limit, unusable_file};
 use crate::follow::{Followed, Until, follow, manifest};
-use crate::wording::describe_completeness;
+use crate::wording::{describe_completeness, name_state};
 
 /// How long a controller that can run without ZooKeeper waits for it at startup. Kept short, because the other
 /// controllers may need this one.
@@ -104,8 +104,25 @@ fn version_note(given: Option<MetadataVersion>, in_log: Option<&str>) -> Option<
 
 pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, shell: &Shell) -> VerbResult {
     let interrupt = Interrupt::listen()?;
+    loop {
+        let (config, followed, last) = run_one_attempt(&args, interceptor.clone(), &interrupt, shell).await?;
+        if followed != Followed::RolledBack || !last.on_trial || args.until.is_some() {
+            return end(&args, &config, followed, &last);
+        }
+        shell.say("the trial is over, and the brokers have their own controller again; waiting with a new log");
+    }
+}
+
+/// Runs a controller until its log has ended, or it is stopped. Returns its file as it was read, why it has ended, and its last status.
+async fn run_one_attempt(
+    args: &Args,
+    interceptor: Option<Arc<dyn Interceptor>>,
+    interrupt: &Interrupt,
+    shell: &Shell,
+) -> Result<(ControllerConfig, Followed, StatusReport), Failure> {
     let unusable = |error| unusable_file(&args.file, &error);
-    let config = &ControllerConfig::read(&args.file).map_err(unusable)?;
+    let read = ControllerConfig::read(&args.file).map_err(unusable)?;
+    let config = &read;
     let options = ControllerOptions {
         unserved_brokers: args.unserved_brokers,
         overrule_zk_governed: args.overrule_zk_governed,
@@ -181,7 +198,7 @@ pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, s
     };
     let result = match started.await {
         Ok((server, _monitoring)) => {
-            let result = run_until_stopped(&args, config, &controller, topics, &interrupt, shell).await;
+            let result = run_until_stopped(args, config, &controller, topics, interrupt, shell).await;
             // A client that requested a rollback still waits for the answer.
             server.finish().await;
             result
@@ -192,7 +209,7 @@ pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, s
     let stopped = controller.stop().await;
     let followed = result.map_err(|failure| with_status(failure, &last))?;
     stopped?;
-    end(&args, config, followed, &last)
+    Ok((read, followed, last))
 }
 
 /// What the first look found.
@@ -336,9 +353,9 @@ fn end(args: &Args, config: &ControllerConfig, followed: Followed, last: &Status
     }
     let outcome = Outcome::done()
         .say(match followed {
-            Followed::Reached => format!("{}, and {}", last.driver_state, describe_completeness(last)),
+            Followed::Reached => format!("{}, and {}", name_state(last), describe_completeness(last)),
             Followed::Interrupted | Followed::Finalized | Followed::RolledBack | Followed::HandedOver => {
-                format!("stopped in {}", last.driver_state)
+                format!("stopped in {}", name_state(last))
             }
         })
         .say(GO_ON);
@@ -357,7 +374,7 @@ fn rolled_back(args: &Args, config: &ControllerConfig, last: &StatusReport) -> V
         let failure = Failure::blocked("the migration was rolled back").why(ASKED_FOR_ROLLBACK);
         return Err(with_status(failure.next(after_rollback(config)), last));
     }
-    let outcome = Outcome::done().say(format!("rolled back, in {}", last.driver_state)).say(after_rollback(config));
+    let outcome = Outcome::done().say(format!("rolled back, in {}", name_state(last))).say(after_rollback(config));
     let outcome = outcome.field(ROLLED_BACK, true);
     Ok(outcome.fields(fields(last)))
 }

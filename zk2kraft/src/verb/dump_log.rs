@@ -247,6 +247,7 @@ mod tests {
     use store_kraft::batch::BatchBuilder;
 
     use super::*;
+    use crate::wording::FailureText as _;
 
     fn metadata(record: impl Into<metadata_core::record::MetadataRecord>) -> DumpedRecord {
         let content = Ok(RecordContent::Metadata(VersionedRecord::new(record, 0)));
@@ -350,7 +351,7 @@ mod tests {
         let said = failure.lines().join("\n");
         assert!(said.contains("unknown record type 30 version 2: 2 of them"), "{said}");
         assert!(said.contains("unknown record type 20 version 7: 1 of them"), "{said}");
-        let fields = failure.into_fields();
+        let fields = failure.to_object();
         let unknown = json!([
             {"apiKey": 20, "version": 7, "records": 1}, {"apiKey": 30, "version": 2, "records": 2},
         ]);
@@ -383,7 +384,7 @@ mod tests {
         let failure = dumped(&torn, false).unwrap_err();
         assert_eq!(failure.exit(), controller::failure::Exit::Damaged);
         assert!(failure.lines().join("\n").contains("the controller repairs it at its next start"));
-        let fields = failure.into_fields();
+        let fields = failure.to_object();
         assert_eq!((&fields["damage"][0]["position"], &fields["batches"]), (&sound.len().into(), &1.into()));
         assert!(dumped(&torn, true).is_ok(), "a process may be writing it");
 

@@ -1,7 +1,7 @@
 //! `zk2kraft step go`: takes over brokers that run without migration settings.
 
+use crate::wording::counted;
 use controller::control::Request;
-use controller::words::counted;
 use controller::{GoOrder, GoReport};
 
 use crate::cli::{Outcome, Shell, VerbResult};

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use crate::wording::counted;
 use checks::Facts;
 use controller::failure::Failure;
-use controller::words::counted;
 use controller::{create_private_dir, describe_controllers, fresh_bytes, read_client_security};
 use kafka_config::controller_config::QuorumConfig;
 

@@ -23,11 +23,14 @@ pub struct Args {
     yes: bool,
     #[command(flatten)]
     restarts: RestartArgs,
+    /// Finalize and hand over even if the controllers' settings can't be compared, because no broker runs or one does not answer
+    #[arg(long)]
+    despite_brokers: bool,
 }
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let (setup, interrupt) = (Setup::require()?, Interrupt::listen()?);
-    let migration = Migration::new(&setup, args.yes, &interrupt, shell)?;
+    let migration = Migration::new(&setup, args.yes, &interrupt, shell)?.despite_brokers(args.despite_brokers);
     let dry_run = args.dry_run;
     migration
         .run(MigrateOrder { until: args.until, trial_seconds: args.trial, roll: args.restarts.order(), dry_run })

@@ -86,6 +86,7 @@ mod on_files {
     use controller::failure::Exit;
 
     use super::*;
+    use crate::wording::FailureText as _;
 
     #[test]
     fn what_can_not_be_written_is_told_before_the_work_and_leaves_nothing() {

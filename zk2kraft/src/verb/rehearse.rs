@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
+use crate::wording::counted;
 use checks::{Severity, check};
 use controller::failure::{Failure, refuse};
-use controller::words::counted;
 use kafka_config::private_file::PrivateFile;
 use metadata_core::metadata_version::MetadataVersion;
 

@@ -16,7 +16,7 @@ use crate::companion::KafkaDir;
 use crate::fleet::{leader_dir, members_in};
 use crate::migrate::Migration;
 use crate::plan::{Choices, Known, Runbook};
-use crate::preflight::{CheckArgs, Examined, by_severity, rest};
+use crate::preflight::{CheckArgs, Examination, by_severity, rest};
 use crate::rehearse::{Stage as RehearsalStage, rehearse};
 use crate::report::{MigrationAccount, Report, Stage, page};
 use crate::setup::Setup;
@@ -129,11 +129,11 @@ fn audit_logs(args: &Args) -> Vec<PathBuf> {
 pub(super) async fn foresee(
     checks: &CheckArgs,
     night: &NightArgs,
-    examined: &Examined,
+    examined: &Examination,
     rehearses: bool,
     shell: &Shell,
 ) -> Result<Report, Failure> {
-    let Examined { zookeeper, cluster, findings } = examined;
+    let Examination { zookeeper, cluster, findings } = examined;
     let choices = Choices {
         file: checks.zookeeper.setup.as_ref().map(|it| it.file.clone()),
         migration_mode: checks.migration_mode(),

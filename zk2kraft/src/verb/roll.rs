@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::wording::counted;
 use controller::failure::Failure;
 use controller::roll::RollQuestion;
-use controller::words::counted;
 
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, fields_of};
 use crate::fleet::ControllersArgs;

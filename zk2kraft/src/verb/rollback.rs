@@ -11,6 +11,7 @@ use controller::{
     ControllerOptions, DataDir, Interceptor, RollbackOrder, RollbackReport, look_first, nothing_to_roll_back,
     rollback_on_disk,
 };
+use metadata_core::give_back::GiveBackStage;
 use metadata_core::shell_command;
 
 use super::directory;
@@ -172,10 +173,10 @@ fn verdict(report: &RollbackReport, fresh: &str) -> String {
         (true, true, _) => "already rolled back: nothing is left to do".to_owned(),
         (true, false, _) => "this is the plan; nothing was written to ZooKeeper".to_owned(),
         (false, true, true) => format!("rolled back; {fresh}"),
-        (false, true, false) if report.stage == "NOTHING_TAKEN" && report.data_dir.is_none() => {
+        (false, true, false) if report.stage == GiveBackStage::NothingTaken && report.data_dir.is_none() => {
             format!("there was nothing to roll back; {fresh}")
         }
-        (false, true, false) if report.stage == "NOTHING_TAKEN" => {
+        (false, true, false) if report.stage == GiveBackStage::NothingTaken => {
             format!("there was nothing to roll back, and the data directory is sealed; {fresh}")
         }
         (false, true, false) => format!("already rolled back; {fresh}"),
@@ -188,6 +189,7 @@ mod tests {
     use controller::failure::Exit;
 
     use super::*;
+    use crate::wording::FailureText as _;
 
     #[test]
     fn a_cluster_without_a_controller_is_a_failure_that_says_how_long() {
@@ -215,7 +217,7 @@ mod tests {
         // The controller that knew the ZooKeeper has ended.
         let command = "`zk2kraft rollback --data-dir '/my dir' --zookeeper zk:1/kafka`";
         assert!(failure.lines().join("\n").contains(command), "{:?}", failure.lines());
-        assert_eq!(failure.into_fields()["rolled_back"], true);
+        assert_eq!(failure.to_object()["rolled_back"], true);
     }
 
     #[test]

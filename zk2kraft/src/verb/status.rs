@@ -3,12 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use controller::NOT_RUNNING;
 use controller::control::Request;
 use controller::failure::{Failure, blocking};
 use controller::hand_over::HandedOver;
 use controller::{BrokerModes, DataDir, LogOnDisk, StatusReport, is_torn_end, sealed, who_holds};
 use metadata_core::id::TimestampMs;
 use metadata_core::record::ZkMigrationState;
+use migration::State;
 
 use super::{directory, watch};
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs, fields_of};
@@ -17,9 +19,6 @@ use crate::fleet::{Asked, ControllersArgs, MemberView, Place, look_in, members_i
 use crate::migrate::Migration;
 use crate::setup::Setup;
 use crate::wording::describe_status;
-
-/// The driver's state while no controller runs.
-const NOT_RUNNING: &str = "NOT_RUNNING";
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -136,11 +135,11 @@ async fn of_all(folder: &Path) -> VerbResult {
 
 fn member_fields(id: i32, member: &MemberView) -> serde_json::Value {
     let (driver_state, log_end_offset) = match member {
-        MemberView::Answers(status) => (status.driver_state.clone(), Some(status.log_end_offset)),
-        _ => (NOT_RUNNING.to_owned(), None),
+        MemberView::Answers(status) => (status.driver_state, Some(status.log_end_offset)),
+        _ => (None, None),
     };
     serde_json::json!({
-        "id": id, "driver_state": driver_state, "log_end_offset": log_end_offset, "word": member.word(),
+        "id": id, "driver_state": driver_state.map_or(NOT_RUNNING, State::name), "log_end_offset": log_end_offset, "word": member.word(),
     })
 }
 
@@ -153,8 +152,8 @@ async fn on_disk(data_dir: &Path) -> Result<Told, Failure> {
         .then_some("the end of the log is torn, as after a kill: the controller repairs it at its next start");
     let image = &log.image;
     let report = StatusReport {
-        driver_state: NOT_RUNNING.to_owned(),
-        migration_state: image.zk_migration_state().to_string(),
+        driver_state: None,
+        migration_state: image.zk_migration_state(),
         reason: Some(match (who_holds(&path), sealed(&path)) {
             (_, None) if HandedOver::is_given(&path) => {
                 "handed over: Apache Kafka's controller continues with this log".to_owned()

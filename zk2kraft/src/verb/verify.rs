@@ -171,6 +171,7 @@ mod tests {
     use controller::{DifferenceReport, FamilyReport};
 
     use super::*;
+    use crate::wording::FailureText as _;
 
     fn report(divergent: u64) -> VerifyReport {
         let total = FamilyReport { compared: 10, masked: 2, ignored: 3, divergent };
@@ -217,7 +218,7 @@ mod tests {
     fn a_divergence_ends_with_its_own_code_and_the_znodes() {
         let failure = conclude(&report(1), OF_OURS, &Shell::new("verify", true)).unwrap_err();
         assert_eq!(failure.exit(), Exit::Divergent);
-        let fields = failure.into_fields();
+        let fields = failure.to_object();
         assert_eq!((&fields["divergent"], &fields["differences"][0]["path"]), (&1.into(), &"/a".into()));
     }
 }

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use crate::wording::labelled_lines;
 use clap::ValueEnum;
-use controller::failure::{Failure, Fields, labelled_lines};
+use controller::failure::{Failure, Fields};
 use controller::{Seal, StatusReport};
+use migration::State;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -138,15 +140,19 @@ fn is_rolled_back(controllers: &ControllersArgs) -> Result<bool, Failure> {
 
 /// The stage of a migration by zk2kraft's controllers.
 fn stage(status: &StatusReport) -> Option<Stage> {
-    Some(match status.driver_state.as_str() {
-        _ if status.zookeeper_may_go => Stage::Finalized,
-        "DUAL_WRITE" if status.lag_records == Some(0) && status.brokers.is_empty() && status.modes.are_all_back() => {
+    if status.zookeeper_may_go {
+        return Some(Stage::Finalized);
+    }
+    Some(match status.driver_state? {
+        State::DualWrite
+            if status.lag_records == Some(0) && status.brokers.is_empty() && status.modes.are_all_back() =>
+        {
             Stage::BrokersInKraftMode
         }
-        "DUAL_WRITE" if status.lag_records == Some(0) => Stage::DualWrite,
-        "ZK_GOVERNED" => Stage::ZkGoverned,
-        "NOT_RUNNING" | "INACTIVE" | "BLOCKED" => return None,
-        "WAIT_FOR_CONTROLLER_QUORUM" | "WAIT_FOR_BROKERS" => Stage::WaitingForBrokers,
+        State::DualWrite if status.lag_records == Some(0) => Stage::DualWrite,
+        State::ZkGoverned => Stage::ZkGoverned,
+        State::Inactive | State::Blocked => return None,
+        State::WaitForControllerQuorum | State::WaitForBrokers => Stage::WaitingForBrokers,
         _ => Stage::Copying,
     })
 }

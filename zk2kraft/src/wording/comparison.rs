@@ -1,6 +1,6 @@
 //! A copy, and a comparison of ZooKeeper with the log.
 
-use controller::words::counted;
+use crate::wording::counted;
 use controller::{CopyReport, FamilyReport, VerifyReport};
 
 /// What was copied, and how long that took.

@@ -1,11 +1,20 @@
-//! The reports of a controller as lines for a terminal. Pure.
+//! The reports and failures of a controller as lines for a terminal. Pure.
 
 mod comparison;
+mod count;
 mod duration;
+mod failure;
+mod remedy;
 mod rollback;
 mod status;
 
 pub use self::comparison::{describe_comparison, describe_copy};
+pub use self::count::{counted, ids};
 pub use self::duration::format_duration;
+pub(crate) use self::failure::failure_of_object;
+pub use self::failure::{FailureText, labelled_lines};
+pub use self::remedy::describe_remedy;
 pub use self::rollback::describe_rollback;
-pub use self::status::{describe_completeness, describe_modes, describe_quorum, describe_status, name_state};
+pub use self::status::{
+    describe_completeness, describe_modes, describe_quorum, describe_status, explain_state, name_state,
+};

@@ -1,12 +1,14 @@
 //! A rollback.
 
+use crate::wording::ids;
 use controller::RollbackReport;
-use controller::words::ids;
+use metadata_core::give_back::GiveBackStage;
 use metadata_core::shell_command;
 
 /// What a rollback will do or has done, and what is left to the operator.
 pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
-    let mut lines = vec![format!("{} (log: {}): {}", report.stage, report.migration_state, explain_stage(report))];
+    let mut lines =
+        vec![format!("{} (log: {}): {}", report.stage.name(), report.migration_state, explain_stage(report))];
     for (number, step) in report.steps.iter().enumerate() {
         lines.push(format!("{}. {}", number + 1, step.step));
         lines.push(format!("     before: {}", step.before));
@@ -72,13 +74,15 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
 }
 
 fn explain_stage(report: &RollbackReport) -> &'static str {
-    match report.stage.as_str() {
-        "NOTHING_TAKEN" => "this log never took over anything",
-        "ROLE_HELD" => "the controller role is taken, but nothing is copied",
-        "MIGRATING" => "the metadata is copied, and dual-write keeps ZooKeeper up to date",
-        "CONTROLLER_LEFT" => "the marker is gone, but our registration is still there",
-        "MARKER_LEFT" => "the role is no longer ours, but our marker is still there",
-        "EPOCH_TOO_LOW" => "nothing of ours is there, but the next controller could not change every partition",
+    match report.stage {
+        GiveBackStage::NothingTaken => "this log never took over anything",
+        GiveBackStage::RoleHeld => "the controller role is taken, but nothing is copied",
+        GiveBackStage::Migrating => "the metadata is copied, and dual-write keeps ZooKeeper up to date",
+        GiveBackStage::ControllerLeft => "the marker is gone, but our registration is still there",
+        GiveBackStage::MarkerLeft => "the role is no longer ours, but our marker is still there",
+        GiveBackStage::EpochTooLow => {
+            "nothing of ours is there, but the next controller could not change every partition"
+        }
         _ => "ZooKeeper no longer holds anything of this log",
     }
 }

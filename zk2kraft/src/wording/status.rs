@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
-use controller::failure::labelled_lines;
-use controller::words::{counted, ids};
+use super::labelled_lines;
+use crate::wording::{counted, ids};
+use controller::NOT_RUNNING;
 use controller::{
     BrokerModes, HeldBackReport, IgnoredRequestReport, QuorumReport, SILENT_MS, ServedReport, StatusReport,
 };
+use migration::State;
 
+use super::describe_remedy;
 use super::duration::{format_duration, format_millis};
 
 /// Everything in the status of one controller. `now_ms` counts from 1970.
@@ -17,9 +20,10 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
         lines.push(format!("  for {}", format_millis(now_ms - since)));
     }
     if let Some(reason) = &status.reason {
-        let reason = if is_told_of_brokers(status, reason) { "the brokers, see below" } else { reason };
+        let reason = if status.waits_for_brokers { "the brokers, see below" } else { reason };
         lines.extend(labelled_lines("  why: ", reason));
     }
+    lines.extend(status.remedies.iter().map(|remedy| format!("  next: {}", describe_remedy(remedy))));
     if status.attempt > 1 {
         lines.push(format!("  {} attempts so far", status.attempt));
     }
@@ -87,6 +91,7 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
         lines.push(format!("  ... and {} more (`status --json` lists them)", status.held_back_count - 10));
     }
     for IgnoredRequestReport { path, reason, next } in status.ignored_requests.iter().take(10) {
+        let next = describe_remedy(next);
         lines.push(format!("IGNORED: {path}: {reason}"));
         lines.push(format!("  next: {next}"));
     }
@@ -124,7 +129,7 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
 /// The state to print: the driver's, or FINALIZED if nothing is left to do after the finalization.
 pub fn name_state(status: &StatusReport) -> &str {
     let is_over = status.zookeeper_may_go && status.process.is_some();
-    if is_over { "FINALIZED" } else { &status.driver_state }
+    if is_over { "FINALIZED" } else { status.driver_state.map_or(NOT_RUNNING, State::name) }
 }
 
 /// How complete ZooKeeper is once no change is in flight, in words.
@@ -136,14 +141,28 @@ pub fn describe_completeness(status: &StatusReport) -> String {
     }
 }
 
-/// Whether every part of the reason is also listed with its broker.
-fn is_told_of_brokers(status: &StatusReport, reason: &str) -> bool {
-    let of_brokers = status
-        .unready
-        .iter()
-        .flat_map(|broker| broker.reasons.iter().map(|reason| format!("broker {} {reason}", broker.id)));
-    let rest = of_brokers.fold(reason.to_owned(), |rest, told| rest.replace(&told, ""));
-    rest.chars().all(|character| matches!(character, ';' | ' '))
+/// What a driver state means, in words.
+pub fn explain_state(state: migration::State, decision: Option<migration::Decision>) -> &'static str {
+    use migration::State as S;
+    match state {
+        S::Inactive if decision == Some(migration::Decision::Finalized) => {
+            "the migration is finalized; ZooKeeper is no longer written to and can be shut down"
+        }
+        S::Inactive if decision == Some(migration::Decision::PlainKRaft) => {
+            "a KRaft cluster that has nothing to migrate"
+        }
+        S::Inactive => "this controller does not lead",
+        S::WaitForControllerQuorum => "reading the log",
+        S::WaitForBrokers => "checking the brokers, and whether everything can be copied",
+        S::BecomeController => "taking the controller role in ZooKeeper",
+        S::ZkMigration => "copying ZooKeeper into the log",
+        S::SyncKRaftToZk => "bringing ZooKeeper in line with the log",
+        S::KRaftControllerToBrokerComm => "sending all metadata to the brokers in ZooKeeper mode",
+        S::DualWrite => "every change goes to the log and to ZooKeeper",
+        S::Blocked => "blocked",
+        S::ZkGoverned => "another controller was active in ZooKeeper",
+        _ => "",
+    }
 }
 
 /// For example "1 of 3 brokers in KRaft mode; still to be restarted: 1, 2"; `None` if no broker is registered.
@@ -188,6 +207,8 @@ mod tests {
 
     use controller::{BrokerReport, ClaimReport, ControllerReport, GateReport, MemberReport, UnreadyReport};
 
+    use metadata_core::record::ZkMigrationState;
+
     use super::*;
 
     fn member(id: i32, end: Option<i64>, own_end: i64) -> MemberReport {
@@ -204,10 +225,13 @@ mod tests {
     #[test]
     fn a_status_names_what_nobody_serves() {
         let status = StatusReport {
+            on_trial: false,
+            remedies: Vec::new(),
+            waits_for_brokers: false,
             modes: BrokerModes::default(),
             taking_over: false,
-            driver_state: "DUAL_WRITE".into(),
-            migration_state: "MIGRATION".into(),
+            driver_state: Some(State::DualWrite),
+            migration_state: ZkMigrationState::Migration,
             reason: Some("one\ntwo".into()),
             decision: Some("DUAL_WRITE".into()),
             warnings: vec!["controller 7 lacks it".into()],
@@ -296,12 +320,16 @@ mod tests {
         }
         for (process, state) in [(Some(1), "FINALIZED (log: POST_MIGRATION)"), (None, "INACTIVE (log: POST_MIGRATION)")]
         {
-            let (driver_state, migration_state) = ("INACTIVE".to_owned(), "POST_MIGRATION".to_owned());
+            let (driver_state, migration_state) = (Some(State::Inactive), ZkMigrationState::PostMigration);
             let over =
                 StatusReport { driver_state, migration_state, zookeeper_may_go: true, process, ..status.clone() };
             assert_eq!(describe_status(&over, 0)[0], state);
         }
-        let waits = StatusReport { reason: Some("broker 2 is not registered".to_owned()), ..status.clone() };
+        let waits = StatusReport {
+            reason: Some("broker 2 is not registered".to_owned()),
+            waits_for_brokers: true,
+            ..status.clone()
+        };
         assert!(describe_status(&waits, 3_725_000).iter().any(|line| line == "  why: the brokers, see below"));
         assert!(lines.last().unwrap().starts_with("NO CONTROLLER SERVES BROKERS 1, 2:"));
         let status = StatusReport { lag_records: Some(0), ..status };

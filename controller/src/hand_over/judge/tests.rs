@@ -75,9 +75,9 @@ fn what_stands_in_the_way_is_told_with_what_to_do() {
         RegisterBrokerRecord { broker_id: NodeId(2), is_migrating_zk_broker: true, fenced: true, ..Default::default() };
     let small = config(ConfigResourceType::Topic, "orders", "segment.bytes", "1024");
     let rows: [(MetadataRecord, &str, &str); 3] = [
-        (ZkMigrationState::Migration.to_record().into(), "3.9", "run `step finalize` first"),
+        (ZkMigrationState::Migration.to_record().into(), "3.9", "is not finalized"),
         (in_zookeeper_mode.into(), "3.9", "broker 2 is registered in ZooKeeper mode"),
-        (small.clone(), "4.0", "Kafka 4 brokers refuse to start with segment.bytes of topic orders: set it to 1048576"),
+        (small.clone(), "4.0", "orders: segment.bytes is below 1048576, with which Kafka 4 brokers refuse to start"),
     ];
     for (record, release, expected) in rows {
         let Judgement { blockers, .. } = judged(&image(vec![record]), release);

@@ -50,6 +50,7 @@ fn a_directory_follows_once_kafkas_controllers_lead_and_have_what_is_in_it() {
     ];
     for (state, answers, expected) in rows {
         let here = LeftBehind {
+            path: "/data".into(),
             node_id: NodeId(1),
             cluster_id: "c".to_owned(),
             end: Position { epoch: KRaftLeaderEpoch(3), end_offset: Offset(7) },
@@ -61,7 +62,7 @@ fn a_directory_follows_once_kafkas_controllers_lead_and_have_what_is_in_it() {
             (Ok(()), Ok(())) => {}
             (Err(refused), Err(part)) => {
                 assert_eq!(refused.exit(), Exit::Blocked);
-                let said = refused.lines().join("\n");
+                let said = format!("{refused:#}");
                 assert!(said.contains(part), "{state} {answers:?}: {said}");
                 let started_as_before = said.contains("start the controller there as before");
                 let may_be_ours = answers.is_empty() || answers.values().any(|answer| *answer == Answer::Ours);

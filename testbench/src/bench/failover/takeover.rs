@@ -65,7 +65,7 @@ pub(super) async fn kill_leader(fleet: &mut LocalQuorum, round: u32) -> Result<T
             return Some(Err(moved_on(next, epoch, id, now.epoch)));
         }
         let has_it = now.zookeeper_end_offset.is_some_and(|end| end > made.last_offset);
-        (has_it && now.driver_state == "DUAL_WRITE").then_some(Ok(now.sync_seconds))
+        (has_it && now.driver_state == migration::State::DualWrite).then_some(Ok(now.sync_seconds))
     };
     let sync_seconds = wait(fleet, "the next leader is in dual-write", arrived).await??;
     let takeover = at.elapsed() - elected;

@@ -40,7 +40,7 @@ impl Seen {
         let (id, health) = self.leader()?;
         let all_there = self.healths.len() == self.running;
         let all_follow = self.healths.values().all(|other| other.log_end_offset == health.log_end_offset);
-        let dual_writes = health.driver_state == "DUAL_WRITE" && health.lag_records == Some(0);
+        let dual_writes = health.driver_state == migration::State::DualWrite && health.lag_records == Some(0);
         (all_there && all_follow && dual_writes).then_some((id, health))
     }
 
@@ -111,7 +111,7 @@ mod tests {
     fn health(leader: i32, epoch: i32, end: i64, lag: Option<i64>) -> HealthReport {
         HealthReport {
             unfit: None,
-            driver_state: if lag.is_some() { "DUAL_WRITE" } else { "INACTIVE" }.to_owned(),
+            driver_state: if lag.is_some() { migration::State::DualWrite } else { migration::State::Inactive },
             leader: Some(leader),
             epoch,
             log_end_offset: end,

@@ -17,6 +17,7 @@ mod one_sided;
 mod ours;
 
 use std::collections::BTreeMap;
+use zk2kraft::wording::FailureText as _;
 
 use controller::failure::Failure;
 use serde::Serialize;

@@ -59,7 +59,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.step("the firewall is opened, and the trial is repeated");
     firewall.open()?;
     cluster.wait_until_in_sync().await?;
-    cluster.start_controllers().await?;
+    cluster.wait_until_controllers_wait_again().await?;
     let trial = cluster.operator.run(&["go", "--trial", "1"]).await?;
     run.check("the second trial passes", trial.succeeded(), &trial);
     let topics = cluster.zookeeper.children("/brokers/topics").await?;

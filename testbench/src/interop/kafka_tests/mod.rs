@@ -9,6 +9,7 @@ use controller::failure::Failure;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use serde::Serialize;
 use zk2kraft::cli::columns;
+use zk2kraft::wording::FailureText as _;
 
 use self::classes::{QUICK, classes};
 use self::judge::{Conditions, Judge};

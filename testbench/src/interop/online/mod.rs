@@ -24,6 +24,7 @@ mod tour;
 mod workload;
 
 use std::time::{Duration, Instant};
+use zk2kraft::wording::FailureText as _;
 
 use serde::Serialize;
 use store_zk::client::config::{Credentials, Secret};

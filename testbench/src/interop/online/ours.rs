@@ -114,12 +114,8 @@ impl Ours {
         let mut command = this_program("go")?;
         command.arg("--data-dir").arg(&self.folder).args(["--trial", &TRIAL.as_secs().to_string()]);
         finished("go --trial", command).await?;
-        let ended = |view: &FleetView| view.members.values().all(|member| matches!(member, MemberView::Absent));
-        self.fleet.wait("they have ended after a trial", RESTARTED_WITHIN, ended).await?;
-        for id in IDS {
-            self.fleet.start_member(NodeId(id))?;
-        }
-        let leads = |view: &FleetView| view.leader().is_some();
+        let waits = |member: &MemberView| matches!(member, MemberView::Answers(status) if !status.on_trial);
+        let leads = |view: &FleetView| view.leader().is_some() && view.members.values().all(waits);
         self.fleet.wait("one leads for another try", RESTARTED_WITHIN, leads).await.map(drop)
     }
 

@@ -129,7 +129,7 @@ impl Report {
             phases,
             seconds: took.as_secs_f64(),
             restarts,
-            ended_early: failures.iter().flat_map(Failure::lines).collect(),
+            ended_early: failures.iter().flat_map(zk2kraft::wording::FailureText::lines).collect(),
             clients,
             settings,
         }

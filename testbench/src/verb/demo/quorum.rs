@@ -210,7 +210,7 @@ async fn tell(args: &Args, fleet: &mut LocalQuorum, shell: &Shell) -> Result<Quo
 }
 
 fn leads_in(view: &FleetView, state: &str) -> bool {
-    view.leader().is_some_and(|(_, status)| status.driver_state == state)
+    view.leader().is_some_and(|(_, status)| zk2kraft::wording::name_state(status) == state)
 }
 
 fn led(view: &FleetView) -> Result<(NodeId, StatusReport), Failure> {
@@ -232,9 +232,9 @@ async fn kill_leader(
     shell: &Shell,
 ) -> Result<Kill, Failure> {
     let (killed, status) = led(view)?;
-    if status.driver_state != during {
+    if zk2kraft::wording::name_state(&status) != during {
         return Err(Failure::failed(format!("the leader could not be killed in {during}"))
-            .why(format!("it was in {} already", status.driver_state))
+            .why(format!("it was in {} already", zk2kraft::wording::name_state(&status)))
             .next("use more --topics, so that it takes longer"));
     }
     fleet.kill(killed);

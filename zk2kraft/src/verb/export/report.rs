@@ -78,7 +78,7 @@ pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
     let changes = plan.prepared.config_changes.iter();
     lines.extend(told(
         "configs that Kafka 4.x no longer accepts",
-        &mut changes.clone().map(|it| format!("{} of {}: {}", it.name, it.resource, it.what)),
+        &mut changes.clone().map(|it| format!("{} of {}: {}", it.name, it.resource, it.describe())),
     ));
     lines.extend(told(
         "directories that are not in the metadata: Kafka sets them aside when it starts",
@@ -114,7 +114,7 @@ pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
         .map(|Advice { setting, replacement, why }| SettingObject { setting, replacement, why })
         .collect();
     let changes: Vec<_> =
-        changes.map(|it| json!({"resource": it.resource, "config": it.name, "change": it.what})).collect();
+        changes.map(|it| json!({"resource": it.resource, "config": it.name, "change": it.describe()})).collect();
     let mut outcome = Outcome::done();
     for line in lines {
         outcome = outcome.say(line);

@@ -1,4 +1,4 @@
-//! Wording that several reports share.
+//! Plurals and lists.
 
 use std::fmt::Display;
 

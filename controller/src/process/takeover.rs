@@ -11,11 +11,10 @@ use migration::{State, Status};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::failure::{Failure, in_words};
-use crate::process::Controller;
+use super::Controller;
+use crate::failure::{Action, Failure, in_words};
 use crate::quorum::lead;
 use crate::report::refusal::reasons_of;
-use crate::report::sentence;
 use crate::takeover::one_restart::not_taken_over_by_go;
 use crate::takeover::{GoOrder, Standing, Verdict, proof};
 
@@ -29,8 +28,8 @@ const CHECKED_WITHIN: Duration = Duration::from_secs(10);
 const PROBED_WITHIN: Duration = Duration::from_secs(300);
 
 /// The way past a broker that can't be asked.
-const LEAVE_OUT: &str = "a broker that is down or can't be reached can be left out with --without-broker ID; it \
-    must then run once more in ZooKeeper mode before it is restarted into KRaft mode";
+const LEAVE_OUT: &str = "a broker that is down or can't be reached can be left out; it must then run once more in \
+    ZooKeeper mode before it is restarted into KRaft mode";
 
 /// The result of a takeover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,8 +51,12 @@ pub struct GoReport {
 impl Controller {
     /// Whether no takeover is under way: every one was proved, or there was none. An order that can't be read is not
     /// proved.
-    pub(crate) fn is_proved(&self) -> bool {
+    pub(super) fn is_proved(&self) -> bool {
         Standing::of(&*self.log).map_or_else(|| self.log.standing_order().is_none(), |standing| standing.proved)
+    }
+
+    pub(super) fn is_on_trial(&self) -> bool {
+        Standing::of(&*self.log).is_some_and(|standing| standing.order.trial_seconds.is_some() && !standing.proved)
     }
 
     /// Whether a takeover is under way. It ends when the brokers work with this controller, or have their own one back.
@@ -77,7 +80,7 @@ impl Controller {
             ZkMigrationState::Migration if self.is_proved() => return self.again(&order).await,
             ZkMigrationState::PostMigration => {
                 return Err(Failure::blocked("there are no brokers to take over: the migration is finalized")
-                    .next("`zk2kraft status` shows how the brokers are"));
+                    .next_by(Action::ShowStatus, "see how the brokers are"));
             }
             _ => {}
         }
@@ -110,7 +113,10 @@ impl Controller {
             };
             if !leads {
                 return Err(Failure::failed("this controller no longer leads: the next one goes on with the takeover")
-                    .next("run the same command on the controller that leads now; `zk2kraft status` names it"));
+                    .next_by(
+                        Action::ShowStatus,
+                        "find the controller that leads now, and run the same command there",
+                    ));
             }
             // At the end of a trial the brokers are no longer served, so the report is made now.
             if state == State::DualWrite {
@@ -131,8 +137,8 @@ impl Controller {
         }
         let state = self.log.image().zk_migration_state();
         if !self.is_proved() || matches!(state, ZkMigrationState::Migration | ZkMigrationState::PostMigration) {
-            return Err(Failure::blocked("there is nothing to check: `step go` has already been run")
-                .next("`zk2kraft status` shows how far the migration is"));
+            return Err(Failure::blocked("there is nothing to check: the takeover has already been ordered")
+                .next_by(Action::ShowStatus, "see how far the migration is"));
         }
         let refused = |reasons: Vec<String>| {
             Failure::blocked("the brokers can't be taken over now")
@@ -162,7 +168,7 @@ impl Controller {
     }
 
     /// The brokers that the order in the log leaves out.
-    pub(crate) fn left_out(&self) -> BTreeSet<i32> {
+    pub(super) fn left_out(&self) -> BTreeSet<i32> {
         Standing::of(&*self.log).map(|standing| standing.order.without).unwrap_or_default()
     }
 
@@ -179,7 +185,7 @@ impl Controller {
     async fn again(&self, order: &GoOrder) -> Result<GoReport, Failure> {
         if order.trial_seconds.is_some() {
             return Err(Failure::blocked("this can't be a trial: the brokers have already been taken over")
-                .next("`zk2kraft rollback` gives them their own controller back"));
+                .next_by(Action::RollBack, "you can give them their own controller back"));
         }
         let deadline = Instant::now() + order.within();
         loop {
@@ -195,9 +201,7 @@ impl Controller {
                 return Err(Failure::blocked("the brokers have already been taken over, but not everything works now")
                     .whys(reasons_of(&self.watch().borrow()))
                     .whys(lacks)
-                    .next(
-                        "fix these problems, or give the brokers their own controller back with `zk2kraft rollback`",
-                    ));
+                    .next_by(Action::RollBack, "fix these problems, or give the brokers their own controller back"));
             }
             sleep(LOOK_EVERY).await;
         }
@@ -207,6 +211,12 @@ impl Controller {
         let evidence = self.service().and_then(|service| service.evidence());
         let own = self.data_dir.node_id;
         proof::lacks(&self.log.image(), evidence.as_ref(), &BTreeSet::new(), &order.without, own, Instant::now())
+    }
+
+    async fn check_settings_for_go(&self) -> Result<(), Failure> {
+        let Some(settings) = &self.settings_check else { return Ok(()) };
+        let brokers = self.watch().borrow().brokers.clone();
+        settings.check_for_takeover(&brokers, &*self.log).await
     }
 }
 
@@ -226,7 +236,7 @@ fn obstacles(status: &Status, without: &BTreeSet<i32>) -> Vec<String> {
         Some(Readiness::Ready { .. }) => Vec::new(),
         Some(Readiness::Waiting(brokers)) => brokers.iter().map(ToString::to_string).collect(),
         None if status.reason.is_some() => reasons_of(status),
-        None => vec![format!("the controller is still {}", sentence(status.state, status.decision))],
+        None => vec![format!("the controller is still in state {}", status.state)],
     }
 }
 
@@ -234,7 +244,7 @@ fn obstacles(status: &Status, without: &BTreeSet<i32>) -> Vec<String> {
 fn advising(refusal: Failure, status: &Status) -> Failure {
     match status.assessment.iter().flat_map(|it| &it.brokers).flat_map(|it| &it.unready).any(UnreadyReason::is_absence)
     {
-        true => refusal.next(LEAVE_OUT),
+        true => refusal.next_by(Action::TakeOverWithoutBroker, LEAVE_OUT),
         false => refusal,
     }
 }
@@ -247,8 +257,8 @@ fn stopped() -> Failure {
 fn judged(verdict: Verdict, is_trial: bool, report: GoReport, status: &Status) -> Result<GoReport, Failure> {
     match verdict {
         Verdict::Proved if is_trial => Err(Failure::blocked("the brokers did not get their own controller back")
-            .why("another `step go`, without --trial, has taken them over for good")
-            .next("keep the controllers running; `zk2kraft rollback` gives the brokers their own controller back")),
+            .why("another order, which was no trial, has taken them over for good")
+            .next_by(Action::RollBack, "keep the controllers running, or give the brokers their own controller back")),
         Verdict::Proved => Ok(report),
         Verdict::NotTakenOver { why } => Err(advising(
             Failure::blocked("the brokers are not taken over")
@@ -272,7 +282,12 @@ fn judged(verdict: Verdict, is_trial: bool, report: GoReport, status: &Status) -
                 .field("given_back_to", given_back.controller)
                 .whys(lacks)
                 .whys(given_back.troubles)
-                .next("fix these problems, then start the controllers again with the same command for another try"))
+                .next(match is_trial {
+                    true => "fix these problems, then run the same command again",
+                    false => {
+                        "fix these problems, then start the controllers again with the same command for another try"
+                    }
+                }))
         }
         Verdict::NotGivenBack { lacks, why } => Err(not_given_back(lacks, why)),
     }

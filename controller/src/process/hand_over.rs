@@ -11,12 +11,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use metadata_core::id::NodeId;
+use metadata_core::record::ZkMigrationState;
 use serde::{Deserialize, Serialize};
-use store_kraft::{QuorumLog, QuorumSeal};
+use store_kraft::QuorumSeal;
 
-use crate::failure::Failure;
-use crate::hand_over::{HandedOver, Judgement, KafkaRelease, Standing, judge};
-use crate::process::Controller;
+use super::Controller;
+use crate::failure::{Action, Failure, Remedy};
+use crate::hand_over::{Judgement, KafkaRelease, Standing, judge};
 use crate::quorum::{SILENT_MS, leads};
 use crate::rollback::Ending;
 
@@ -24,8 +25,6 @@ use crate::rollback::Ending;
 const REPLICATED_WITHIN: Duration = Duration::from_secs(5);
 /// How long it takes at most until followers learn, with the next heartbeats, that the last entries are committed.
 const COMMITTED_WITHIN: Duration = Duration::from_secs(1);
-/// The pause between attempts to open the log again. A new leader refuses until its own first entries are committed.
-const REOPEN_PAUSE: Duration = Duration::from_millis(200);
 
 /// How to hand over.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -93,10 +92,11 @@ impl Controller {
         }));
         if !blockers.is_empty() {
             let failure = Failure::blocked("Apache Kafka's controllers can't take over yet, and nothing was changed");
-            return Err(failure
-                .whys(blockers)
-                .next("fix these problems, then run the same command again")
-                .field("notes", notes));
+            let failure = failure.whys(blockers).next("fix these problems, then run the same command again");
+            let unfinished = (image.zk_migration_state() != ZkMigrationState::PostMigration)
+                .then(|| Remedy::by(Action::Finalize, "finalize the migration first"));
+            let remedies = unfinished.into_iter().chain(self.remedy_for_silence(despite_brokers));
+            return Err(remedies.fold(failure, Failure::next).field("notes", notes));
         }
         let report = |end: i64, complete: BTreeSet<NodeId>, left_behind: BTreeSet<NodeId>| HandOverReport {
             release,
@@ -116,7 +116,7 @@ impl Controller {
             self.log.set_seal(Some(QuorumSeal::HandOverBegun)).await.map_err(|error| {
                 Failure::from(error)
                     .while_doing("the hand-over was not begun")
-                    .next("`status` shows the leader; run the same command again")
+                    .next_by(Action::ShowStatus, "run the same command again once a controller leads")
             })?;
         }
         self.turns.closed.store(true, Ordering::SeqCst);
@@ -128,19 +128,19 @@ impl Controller {
             }
             Ok::<_, metadata_core::error::Error>(end.end_offset.0)
         };
-        let end =
-            match sealing.await {
-                Ok(end) => end,
-                Err(error) => {
-                    self.giving_back.over.send_replace(Some(Err(format!("a hand-over was begun and failed: {error}"))));
-                    return Err(Failure::from(error)
-                    .while_doing("the hand-over was begun and may not be finished: the cluster has no active \
-                                  controller now")
-                    .next(
-                        "run the same command again once a controller leads, to finish it; or call it off with --undo",
-                    ));
-                }
-            };
+        let end = match sealing.await {
+            Ok(end) => end,
+            Err(error) => {
+                self.giving_back.over.send_replace(Some(Err(format!("a hand-over was begun and failed: {error}"))));
+                return Err(Failure::from(error)
+                    .while_doing(
+                        "the hand-over was begun and may not be finished: the cluster has no active \
+                                  controller now",
+                    )
+                    .next("run the same command again once a controller leads, to finish it")
+                    .next_by(Action::CallOffHandOver, "or call it off"));
+            }
+        };
         let mut complete = BTreeSet::from([self.data_dir.node_id]);
         if several {
             complete = self.log.replicated(&there, REPLICATED_WITHIN).await;
@@ -159,7 +159,7 @@ impl Controller {
         leads(&*self.log).await?;
         if self.log.seal() != Some(QuorumSeal::HandOverBegun) {
             return Err(
-                Failure::failed("no hand-over is under way").next("`status` shows the state of the controllers")
+                Failure::failed("no hand-over is under way").next_by(Action::ShowStatus, "look at the controllers")
             );
         }
         self.log.set_seal(None).await.map_err(|error| {
@@ -167,64 +167,5 @@ impl Controller {
                 .while_doing("it is not known whether the hand-over was called off")
                 .next("run the same command again")
         })
-    }
-}
-
-/// Opens the log again in a directory that was taken back from Kafka, once this controller leads. Runs until this
-/// controller knows that the log is open, and only then removes the note: after an earlier restart it must not take the
-/// undone hand-over for a valid one.
-pub(crate) async fn open_again(log: std::sync::Arc<dyn QuorumLog>, data_dir: std::path::PathBuf) {
-    let own = log.node_id();
-    while log.seal() != Some(QuorumSeal::HandOverUndone) {
-        let Ok(now) = log.leadership(None).await else { return };
-        // `--undo` leaves its note in any directory, but must not undo a rollback.
-        let is_rolled_back = matches!(log.seal(), Some(QuorumSeal::RollbackBegun | QuorumSeal::RolledBack));
-        if now.leader == Some(own)
-            && !is_rolled_back
-            && let Err(error) = log.set_seal(Some(QuorumSeal::HandOverUndone)).await
-        {
-            tracing::warn!(%error, "the log is not opened yet after the hand-over was undone; trying again");
-        }
-        if log.seal() != Some(QuorumSeal::HandOverUndone) {
-            tokio::time::sleep(REOPEN_PAUSE).await;
-        }
-    }
-    let forgotten = tokio::task::spawn_blocking(move || HandedOver::forget(&data_dir)).await;
-    if let Ok(Err(failure)) = forgotten {
-        tracing::warn!(%failure, "the note of the undone hand-over could not be removed");
-    }
-}
-
-#[cfg(test)]
-mod on_files {
-    use std::sync::Arc;
-
-    use metadata_core::metadata_version::MetadataVersion;
-    use store_kraft::{KraftLog, KraftLogOptions};
-    use tokio::time::timeout;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn undoing_a_hand_over_does_not_undo_a_rollback() {
-        let folder = tempfile::tempdir().unwrap();
-        KraftLog::format(folder.path(), NodeId(1), "c", MetadataVersion::V3_9_IV0).unwrap();
-        let log = Arc::new(KraftLog::open(KraftLogOptions::new(folder.path(), NodeId(1), "c")).await.unwrap());
-        let seal = async |seal| {
-            log.set_seal(Some(seal)).await.unwrap();
-            while log.seal() != Some(seal) {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        for rollback in [QuorumSeal::RollbackBegun, QuorumSeal::RolledBack] {
-            seal(rollback).await;
-            timeout(3 * REOPEN_PAUSE, open_again(Arc::<KraftLog>::clone(&log), folder.path().to_owned()))
-                .await
-                .unwrap_err();
-            assert_eq!(log.seal(), Some(rollback));
-        }
-        seal(QuorumSeal::HandedOver).await;
-        open_again(Arc::<KraftLog>::clone(&log), folder.path().to_owned()).await;
-        assert!(!log.is_sealed());
     }
 }

@@ -5,19 +5,18 @@ use std::sync::atomic::Ordering;
 use metadata_core::record::ZkMigrationState;
 use migration::{MetadataType, NodeKind};
 
+use super::Controller;
 use crate::monitoring::{Census, MemberReading, Progressed, Rates, Reading, Role};
-use crate::process::Controller;
-use crate::takeover::Standing;
 
 impl Controller {
     /// The totals so far, from which rates are calculated.
-    pub(crate) fn progressed(&self) -> Progressed {
+    pub(super) fn progressed(&self) -> Progressed {
         let log_end = self.log.extent().end_offset.0;
         Progressed { leads: self.watch().borrow().leadership.is_some(), log_end, commits: self.log.commits() }
     }
 
     /// The present values. This goes through every partition.
-    pub(crate) fn reading(&self, rates: &Rates) -> Reading {
+    pub(super) fn reading(&self, rates: &Rates) -> Reading {
         let quorum = self.log.quorum();
         let (status, image) = (self.watch().borrow().clone(), self.log.image());
         let copied =
@@ -46,8 +45,7 @@ impl Controller {
             migration_state: image.zk_migration_state().code(),
             metadata_type: (log_end > 0)
                 .then(|| MetadataType::of(NodeKind::Controller, image.zk_migration_state()).code()),
-            on_trial: Standing::of(&*self.log)
-                .is_some_and(|standing| standing.order.trial_seconds.is_some() && !standing.proved),
+            on_trial: self.is_on_trial(),
             driver_state: status.state.to_string(),
             census: copied.then(|| Census::of(&image)),
             lag_records: status.lag_records(),

@@ -7,10 +7,10 @@ use metadata_core::id::NodeId;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::Controller;
 use crate::compare::Showing;
 use crate::control::{Handler, Reporter, Request};
 use crate::failure::Failure;
-use crate::process::Controller;
 use crate::rollback::RollbackOrder;
 
 /// How many differences an answer lists at most.

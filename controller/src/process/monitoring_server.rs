@@ -19,11 +19,11 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
-use super::family::exposition;
-use super::rates::Rates;
-use crate::Controller;
+use super::Controller;
 use crate::control::Reporter;
 use crate::failure::Failure;
+use crate::monitoring::Rates;
+use crate::monitoring::family::exposition;
 
 /// How many connections are served at a time; a further one displaces another.
 const CONNECTIONS_MAX: usize = 128;
@@ -77,7 +77,7 @@ impl Controller {
     ///
     /// # Errors
     /// The operator has interrupted the command meanwhile, and does not expect the controllers to stop a minute later.
-    pub(crate) async fn await_scrapes(&self, reporter: &Reporter) -> Result<(), Failure> {
+    pub(super) async fn await_scrapes(&self, reporter: &Reporter) -> Result<(), Failure> {
         let is_finalized = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
         while is_finalized && let behind @ 1.. = self.scrapers.behind(Instant::now()) {
             reporter.report(0, Some(behind as u64), "scrapes");

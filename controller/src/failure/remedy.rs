@@ -1,0 +1,107 @@
+//! What an operator can do about a failure.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+/// A next step.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Remedy {
+    /// The step in words. It names no command of the program around the controller, and makes sense without one.
+    pub text: String,
+    /// What that program has to be asked for, if anything. It can show its command for that after `text`.
+    pub action: Option<Action>,
+}
+
+impl Remedy {
+    /// A step that takes this action.
+    pub fn by(action: Action, text: impl Into<String>) -> Self {
+        Self { text: text.into(), action: Some(action) }
+    }
+}
+
+impl From<String> for Remedy {
+    fn from(text: String) -> Self {
+        Self { text, action: None }
+    }
+}
+
+impl From<&str> for Remedy {
+    fn from(text: &str) -> Self {
+        text.to_owned().into()
+    }
+}
+
+/// Something that an operator asks of the program that runs the controllers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Action {
+    /// Show the status of the controllers.
+    ShowStatus,
+    /// Show the status of the one with this data directory.
+    ShowStatusOf(PathBuf),
+    /// Show the records in this data directory or file.
+    DumpLog(PathBuf),
+    /// Take the brokers over.
+    TakeOver,
+    /// Take them over, except for some.
+    TakeOverWithoutBroker,
+    /// Wait until a restarted broker is back.
+    AwaitBroker,
+    /// Bring ZooKeeper in line with the log.
+    Mend,
+    /// Finalize the migration.
+    Finalize,
+    /// Hand the log over to Apache Kafka's controllers.
+    HandOver,
+    /// Call off a hand-over that is under way.
+    CallOffHandOver,
+    /// Take this data directory back from Kafka.
+    TakeBack(PathBuf),
+    /// Hand over this data directory, whose controller has missed the hand-over.
+    HandOverLeftBehind(PathBuf),
+    /// Roll the migration back.
+    RollBack,
+    /// Roll it back with the log in this data directory.
+    RollBackWith(PathBuf),
+    /// Only plan the rollback.
+    PlanRollback,
+    /// Restart brokers although a restart has lost messages, or may have.
+    AcceptLoss,
+    /// Finalize or hand over although brokers can't be asked.
+    SkipBrokers,
+    /// Start a controller with [`crate::ControllerOptions::overrule_zk_governed`].
+    OverruleZooKeeper,
+    /// Start a controller with [`crate::ControllerOptions::unserved_brokers`].
+    ServeNoBrokers,
+    /// Check a hand-over with a login at the brokers.
+    LogInAtBrokers,
+}
+
+#[cfg(test)]
+mod on_files {
+    use std::fs;
+    use std::path::Path;
+
+    fn find_commands(path: &Path, found: &mut Vec<String>) {
+        if path.is_dir() {
+            return fs::read_dir(path).unwrap().for_each(|entry| find_commands(&entry.unwrap().path(), found));
+        }
+        let text = fs::read_to_string(path).unwrap();
+        let code =
+            text.split("#[cfg(test)]\nmod").next().unwrap().lines().filter(|line| !line.trim_start().starts_with("//"));
+        let names_one =
+            |line: &&str| [" --", "`zk2kraft", "`step ", "`tool ", "`status`"].iter().any(|it| line.contains(it));
+        // Kafka's own tools are no concern of the program around this crate.
+        let ours =
+            code.filter(names_one).filter(|line| !line.contains("kafka-") && !line.contains("--bootstrap-server"));
+        found.extend(ours.map(|line| format!("{}: {line}", path.display())));
+    }
+
+    #[test]
+    fn no_text_of_this_crate_names_a_verb_or_a_flag() {
+        let mut found = Vec::new();
+        find_commands(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut found);
+        assert_eq!(found, [""; 0], "name an Action instead");
+    }
+}

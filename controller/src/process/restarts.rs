@@ -1,0 +1,107 @@
+//! The restarts of brokers into KRaft mode: how far they are, and the permits for them.
+
+use std::time::Duration;
+
+use metadata_core::id::NodeId;
+use metadata_core::record::ZkMigrationState;
+use migration::State;
+use tokio::time::Instant;
+
+use super::Controller;
+use crate::failure::{Action, Failure, blocking};
+use crate::hand_over::KAFKA_PROPERTIES;
+use crate::quorum::lead;
+use crate::report::refusal::reasons_of;
+use crate::roll::{BeforeRestart, Permit, RollQuestion, RollReport, VALID};
+use crate::takeover::Standing;
+
+impl Controller {
+    /// How far the roll of the brokers into KRaft mode is.
+    ///
+    /// # Errors
+    /// This controller does not lead, does not dual-write yet, or brokers have not shown yet that they work with it.
+    pub async fn roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
+        lead(&*self.log).await?;
+        let status = self.watch().borrow().clone();
+        let (image, left_out) = (self.log.image(), self.left_out());
+        let not_yet = |what: &str| Failure::blocked(format!("no broker may be restarted into KRaft mode yet: {what}"));
+        if !self.is_proved() {
+            return Err(not_yet("the brokers have not shown that they work with the new controllers")
+                .whys(self.lacks(&left_out))
+                .next_by(Action::TakeOver, "wait until they have, or have their own controller back"));
+        }
+        if status.state != State::DualWrite && image.zk_migration_state() != ZkMigrationState::PostMigration {
+            return Err(not_yet("dual-write is not running")
+                .whys(reasons_of(&status))
+                .next_by(Action::ShowStatus, "see what the migration waits for"));
+        }
+        let uncompared = Standing::uncompared_brokers(&*self.log);
+        let unheard = self.handle.unheard_brokers(&image).into_iter();
+        let mut report = RollReport::leaving_out(&image, status.brokers.keys().copied(), question, &left_out)
+            .with_uncompared(&image, &uncompared)
+            .waiting_also_for(self.lacks(&left_out))
+            .waiting_also_for(
+                unheard
+                    .map(|id| {
+                        format!("broker {id} may have been restarted: this controller waits for its next heartbeat")
+                    })
+                    .collect(),
+            );
+        let turned_away = self.service().map(|service| service.turned_away()).unwrap_or_default();
+        let turned_away = turned_away.iter().filter(|(id, _)| report.away.contains(&id.0));
+        let reasons: Vec<_> = turned_away.map(|(id, refusal)| format!("broker {id} {refusal}")).collect();
+        report = report.waiting_also_for(reasons);
+        report.permitted = self.permits.holders(Instant::now(), |id| report.in_kraft_mode.contains(&id));
+        let Some(restarts) = &self.restarts else { return Ok(report) };
+        report.down = report.away.iter().copied().filter(|id| restarts.is_down(NodeId(*id))).collect();
+        if question.despite_listeners {
+            restarts.accept(&image);
+        }
+        if question.despite_loss {
+            restarts.accept_loss(&image).await;
+        }
+        Ok(report.answering(restarts.answering(&image).await).retaining(restarts.compare_end_offsets(&image).await))
+    }
+
+    /// Looks at a broker that is about to be restarted, and remembers how its listeners answer, and its end offsets.
+    ///
+    /// # Errors
+    /// This controller does not lead, or serves no brokers.
+    pub async fn before_restart(&self, id: NodeId) -> Result<BeforeRestart, Failure> {
+        lead(&*self.log).await?;
+        let restarts = self.restarts.as_ref().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
+        let path = self.data_dir.path.join(KAFKA_PROPERTIES);
+        let accepted = self.successor.as_ref().map(|it| it.accepted.text()).unwrap_or_default();
+        let controller = blocking("the controller's configuration was not read", move || {
+            Ok(kafka_config::load(&path).map(|file| file.text() + &accepted).map_err(|error| error.to_string()))
+        });
+        Ok(restarts.look(&self.log.image(), id, controller.await?).await)
+    }
+
+    /// Allows brokers to be restarted now, or to be started if they are down. `by` says who restarts them; an operator
+    /// who asks again for the same brokers keeps the permit. It is valid for ten minutes, or for `valid_for` if that is less.
+    ///
+    /// # Errors
+    /// This controller does not lead, a rule of the table in `roll/gate.rs` is broken, or another operator is restarting
+    /// brokers.
+    pub async fn allow_restart(
+        &self,
+        question: RollQuestion,
+        by: &str,
+        valid_for: Option<Duration>,
+    ) -> Result<(), Failure> {
+        let ask = || Permit {
+            holder: by.to_owned(),
+            since: Instant::now(),
+            valid_for: valid_for.map_or(VALID, |it| it.min(VALID)),
+        };
+        let (brokers, at_once): (Vec<i32>, _) = (question.among.iter().copied().collect(), question.at_once);
+        if self.permits.renew(&brokers, &ask()) {
+            return Ok(());
+        }
+        let roll = self.roll(&RollQuestion { at_once: brokers.len(), ..question }).await?;
+        roll.check_permit(&brokers, at_once, by)?;
+        let are_down = brokers.iter().all(|id| roll.down.contains(id));
+        self.permits.give(&brokers, &ask(), are_down, |id| roll.in_kraft_mode.contains(&id))
+    }
+}

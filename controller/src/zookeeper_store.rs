@@ -1,0 +1,51 @@
+//! ZooKeeper as a store, with the options that follow from a controller's settings.
+
+use std::sync::Arc;
+
+use fencing::Quorum;
+use kafka_config::definitions::ConfigDefs;
+use metadata_core::metadata_version::MetadataVersion;
+use store_zk::client::ZkConnector;
+use store_zk::client::config::ZkSettings;
+use store_zk::{ZkStore, ZkStoreOptions};
+
+use crate::before::secret::secret_of;
+
+/// Checks the value of a topic's config as brokers do, for imports.
+pub fn check_topic_config(name: &str, value: &str) -> Result<(), String> {
+    ConfigDefs::topic().check_value(name, value).map_err(|reason| reason.to_string())
+}
+
+/// The store of a ZooKeeper, as a controller of `quorum` sees it. Nothing is opened yet.
+pub fn zk_store(
+    connector: Arc<dyn ZkConnector>,
+    settings: &ZkSettings,
+    quorum: Arc<dyn Quorum>,
+    metadata_version: MetadataVersion,
+    deletions_share_max: Option<f64>,
+) -> ZkStore {
+    ZkStore::new(connector, store_options(settings, quorum, metadata_version, deletions_share_max))
+}
+
+pub(crate) fn store_options(
+    settings: &ZkSettings,
+    quorum: Arc<dyn Quorum>,
+    metadata_version: MetadataVersion,
+    deletions_share_max: Option<f64>,
+) -> ZkStoreOptions {
+    let defaults = ZkStoreOptions::of(quorum);
+    ZkStoreOptions {
+        metadata_version,
+        secret: secret_of(settings),
+        check_topic_config,
+        delete_topics: settings.delete_topics,
+        secure: settings.secure_acls,
+        deletions_share_max: deletions_share_max.unwrap_or(defaults.deletions_share_max),
+        ..defaults
+    }
+}
+
+/// This controller's migration flag: on, unless the configuration turns it off.
+pub(crate) fn enabled(settings: &ZkSettings) -> bool {
+    settings.migration_enable.unwrap_or(true)
+}
