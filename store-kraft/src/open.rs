@@ -435,6 +435,7 @@ async fn meet(
         node_id: options.node_id,
         directory_id: Some(directory_id),
         incarnation: incarnation()?,
+        ended_logs: options.peers.iter().flat_map(|peers| &peers.ended_logs).copied().collect(),
     };
     let (disk, raft_dir) = (disk.clone(), layout.raft());
     let roster =

@@ -1,12 +1,12 @@
 //! The options for opening a log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::id::NodeId;
+use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::metadata_version::MetadataVersionRange;
 
 /// Default size of a segment, 64 MiB. With Kafka's default of 1 GiB (`metadata.log.segment.bytes`) the log would take
@@ -68,12 +68,21 @@ pub struct PeerOptions {
     pub timeouts: QuorumTimeouts,
     /// How connections are secured.
     pub security: PeerSecurity,
+    /// The ids of earlier logs of these controllers. A controller that still runs on one of them is refused, because a new
+    /// quorum would otherwise know it by its old directory for good.
+    pub ended_logs: BTreeSet<DirectoryId>,
 }
 
 impl PeerOptions {
     /// Options to listen at `listen` and form a quorum with `voters`, over plain TCP.
     pub fn new(listen: impl Into<String>, voters: BTreeMap<NodeId, String>) -> Self {
-        Self { listen: listen.into(), voters, timeouts: QuorumTimeouts::default(), security: PeerSecurity::Plaintext }
+        Self {
+            listen: listen.into(),
+            voters,
+            timeouts: QuorumTimeouts::default(),
+            security: PeerSecurity::Plaintext,
+            ended_logs: BTreeSet::new(),
+        }
     }
 }
 

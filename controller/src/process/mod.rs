@@ -37,7 +37,7 @@ pub use self::takeover::GoReport;
 use crate::changes::Rules;
 use crate::compare::estimate;
 use crate::directory::data_dir::{DataDir, who_holds};
-use crate::failure::{Action, Failure};
+use crate::failure::{Action, Failure, blocking};
 use crate::hand_over::{HandedOver, Successor};
 use crate::monitoring::Scrapers;
 use crate::options::ControllerOptions;
@@ -46,6 +46,7 @@ use crate::report::measured::Measured;
 use crate::report::tool_requests::ToolRequests;
 use crate::roll::{Permits, Restarts};
 use crate::rollback::GivingBack;
+use crate::rollback::another_try::find_ended_logs;
 use crate::rollback::seal::Seal;
 use crate::settings::SettingsCheck;
 use crate::takeover::Verdict;
@@ -151,7 +152,12 @@ impl Controller {
 
     /// [`Self::start`] for the rollback itself: also in a directory that a rollback has sealed.
     async fn open(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
-        let opened = KraftLog::open(options.log_options(&data_dir)).await;
+        let (mut log_options, path) = (options.log_options(&data_dir), data_dir.path.clone());
+        if let Some(peers) = &mut log_options.peers {
+            peers.ended_logs =
+                blocking("the earlier logs were not looked at", move || Ok(find_ended_logs(&path))).await?;
+        }
+        let opened = KraftLog::open(log_options).await;
         let log = opened.map_err(|error| not_opened(error, &data_dir.path, options.peers.is_some()))?;
         let recovery = log.recovery();
         for damage in [&recovery.torn_raft_log, &recovery.torn_kafka_log].into_iter().flatten() {

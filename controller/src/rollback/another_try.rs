@@ -4,8 +4,12 @@
 //! controller claims anything before the operator runs `go`, so a new migration may begin in the same directory, beside
 //! the old log.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
+
+use metadata_core::id::DirectoryId;
+use store_kraft::KraftLog;
 
 use crate::directory::data_dir::DirectoryHold;
 use crate::failure::Failure;
@@ -42,6 +46,12 @@ pub fn set_aside(data_dir: &Path) -> Result<Option<PathBuf>, Failure> {
         fs::rename(data_dir.join(name), apart.join(name)).map_err(failed)?;
     }
     Ok(Some(apart))
+}
+
+/// The ids of the logs that were set aside in this directory. One that can't be read is left out. Blocks on the disk.
+pub(crate) fn find_ended_logs(data_dir: &Path) -> BTreeSet<DirectoryId> {
+    let logs = fs::read_dir(data_dir.join(FOLDER)).into_iter().flatten().flatten();
+    logs.filter_map(|log| KraftLog::log_id_in(log.path()).ok()?).collect()
 }
 
 #[cfg(test)]

@@ -23,6 +23,11 @@ pub(crate) enum Refusal {
          cluster; check the voters and the data directories"
     )]
     Log { own: DirectoryId, other: DirectoryId },
+    #[error(
+        "controller {0} is still a member of a log that was rolled back: unless it starts anew by itself, stop it and delete its \
+         data directory"
+    )]
+    EndedLog(NodeId),
     #[error("this is controller {own}, not controller {wanted}: check the addresses of the voters")]
     NotThisOne { own: NodeId, wanted: NodeId },
     #[error("two controllers have the id {0}: give each an id of its own")]

@@ -33,6 +33,8 @@ pub(crate) struct Own {
     pub(crate) node_id: NodeId,
     pub(crate) directory_id: Option<DirectoryId>,
     pub(crate) incarnation: u64,
+    /// See [`crate::PeerOptions::ended_logs`].
+    pub(crate) ended_logs: BTreeSet<DirectoryId>,
 }
 
 /// What was heard from a controller.
@@ -174,7 +176,7 @@ impl Roster {
 
     /// How this controller introduces itself.
     pub(super) fn introduction(&self) -> Introduction {
-        let Own { cluster_id, node_id, directory_id, incarnation } = &self.own;
+        let Own { cluster_id, node_id, directory_id, incarnation, .. } = &self.own;
         let state = self.state();
         let forming = state.forming.as_ref().filter(|ids| !ids.is_empty());
         let forming = forming.map(|ids| ids.iter().map(|id| id.0).collect());
@@ -232,6 +234,9 @@ impl Roster {
             return Err(Refusal::NoMember(id));
         }
         let log = other.log_id.map(|bytes| DirectoryId(Uuid::from_bytes(bytes)));
+        if log.is_some_and(|log| own.ended_logs.contains(&log)) {
+            return Err(Refusal::EndedLog(id));
+        }
         if let (Some(own), Some(other)) = (state.log_id, log)
             && own != other
         {
@@ -384,6 +389,7 @@ mod tests {
             node_id: NodeId(id),
             directory_id: Some(DirectoryId(Uuid::from_u64_pair(1, id.unsigned_abs().into()))),
             incarnation: 1,
+            ended_logs: BTreeSet::new(),
         }
     }
 
@@ -486,6 +492,17 @@ mod tests {
         one.members_changed(&added, NAME);
         one.answered(NodeId(2), &made_anew).await.unwrap();
         assert!(matches!(one.answered(NodeId(2), &two.introduction()).await, Err(Refusal::Directory { .. })));
+    }
+
+    #[tokio::test]
+    async fn a_controller_that_is_slow_to_leave_the_last_log_is_admitted_with_its_new_directory() {
+        let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
+        let anew = Own { ended_logs: NAME.into_iter().collect(), ..own(1) };
+        let (one, two) = (Roster::open(&Disk::default(), dirs[0].path(), anew).unwrap(), roster(dirs[1].path(), 2));
+        one.members_changed(&members(&[1, 2, 3]), None);
+        assert_eq!(one.greeted(&hello(&two)).await, Err(Refusal::EndedLog(NodeId(2))));
+        let made_anew = Introduction { directory_id: Some([9; 16]), log_id: None, ..two.introduction() };
+        one.answered(NodeId(2), &made_anew).await.unwrap();
     }
 
     /// A leader that died before others had its first entry must be able to return, although another id was committed

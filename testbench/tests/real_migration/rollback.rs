@@ -44,7 +44,10 @@ async fn ends_well(cluster: &Cluster) {
 
     let refused = cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await;
     assert_eq!(refused.code, Some(3), "{refused:#?}");
-    assert!(refused.stderr.contains("rolled back at") && refused.stderr.contains("fresh --data-dir"), "{refused:#?}");
+    assert!(
+        refused.stderr.contains("rolled back at") && refused.stderr.contains("needs a new data directory"),
+        "{refused:#?}"
+    );
     let status = cluster.get("status", &[]).await;
     assert!(status["reason"].as_str().unwrap().contains("rolled back at"), "{status}");
     let change = cluster.ask("change", &["topic", "create", "late"]).await;
@@ -179,7 +182,7 @@ async fn a_rollback_that_was_interrupted_anywhere_is_finished_by_the_next() {
     fs::write(&file, begun).unwrap();
     let refused = cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await;
     assert_eq!(refused.code, Some(3), "{refused:#?}");
-    assert!(refused.stderr.contains("run `rollback` again"), "{refused:#?}");
+    assert!(refused.stderr.contains("finish it: `zk2kraft rollback --data-dir"), "{refused:#?}");
     assert_done(&roll_back(&cluster, &[]).await, "MIGRATING", true);
     // Killed after the multi, before the seal.
     let mut seal: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();

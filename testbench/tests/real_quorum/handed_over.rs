@@ -33,7 +33,7 @@ async fn finalized(number: u64) -> (Trio, NodeId) {
     let leader = trio.leader().await;
     let early = trio.of(leader).hand_over(KafkaRelease::V3_9, HandOverOptions::default()).await.unwrap_err();
     assert_eq!(early.exit(), Exit::Blocked);
-    assert!(early.to_string().contains("run `step finalize` first"), "{early}");
+    assert!(format!("{early:#}").contains("finalize the migration first"), "{early}");
     trio.of(leader).finalize(true).await.unwrap();
     trio.make(leader, "before").await.unwrap();
     (trio, leader)

@@ -37,7 +37,7 @@ async fn from_another_machine_a_dry_run_takes_nothing_over_and_the_report_shows_
     assert_eq!(old.cluster.ask("go", &["--dry-run"]).await.code, Some(3));
     let report = old.cluster.get("report", &["--to", &old.cluster.path("report.html")]).await;
     let commands: Vec<_> = report["audit"].as_array().unwrap().iter().map(|entry| &entry["command"]).collect();
-    assert_eq!(commands, ["go"]);
+    assert_eq!(commands, ["take over"]);
 }
 
 /// Brokers are asked for their state before they get a full update, and each answers with all of it.

@@ -72,7 +72,7 @@ fn told(report: &GoReport, trial: Option<u64>) -> Outcome {
         let controller = report.given_back_to.map_or_else(String::new, |id| format!(": broker {id} is the controller"));
         let outcome = Outcome::done().say(format!("{proved} worked with the new controllers for {seconds} s"));
         return warnings.fold(outcome, Outcome::say)
-            .say(format!("They have their own controller again{controller}. To take them over for good, start the controllers again with the same command, then run `zk2kraft step go` without --trial."));
+            .say(format!("They have their own controller again{controller}. To take them over for good, run `zk2kraft step go` without --trial."));
     }
     let work = if report.brokers.len() > 1 { "work" } else { "works" };
     let outcome = Outcome::done().say(format!(

@@ -2,7 +2,10 @@
 //!
 //! In a large cluster not every partition's access list is read before the takeover, and anyone with the right can change one afterwards.
 
+use std::time::Duration;
+
 use controller::failure::Failure;
+use futures::future::try_join_all;
 use store_zk::client::{AclEntry, Permissions, ZkAcl, ZkOp};
 
 use crate::harness::{Cluster, Run, Setup, until};
@@ -21,22 +24,32 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let shows_it = async || cluster.operator.run(&["status"]).await.is_ok_and(|it| it.text.contains(STATE));
     let is_named = until("`status` names the znode", shows_it).await.is_ok();
     run.check("`status` names the znode", is_named, cluster.operator.run(&["status"]).await?);
-    let health = cluster.health().await;
-    run.check("`/health` fails", health.as_ref().is_some_and(|(code, _)| *code != 200), format_args!("{health:?}"));
-    for partition in 0..3 {
-        let written = cluster.client.write(0, "orders", partition, 10).await;
-        let seen = written.as_ref().err().map_or_else(|| "it does".to_owned(), Failure::to_string);
-        run.check(&format!("partition {partition} gets a new leader meanwhile"), written.is_ok(), seen);
-    }
+    check_writes(&cluster, 0).await;
+
+    let is_at_longest_pause = async || cluster.operator.status().await["attempt"].as_u64() > Some(8);
+    until("the controller tries only every ten seconds", is_at_longest_pause).await?;
+
+    run.step("it returns, and the other broker is killed");
+    cluster.start_together(&[1]).await?;
+    let in_sync = cluster.in_sync_within(Duration::from_secs(60)).await;
+    run.check("it catches up meanwhile", in_sync.is_ok(), in_sync.err().unwrap_or_else(|| "it does".to_owned()));
+    cluster.kill_together(&[0]).await?;
+    check_writes(&cluster, 1).await;
 
     run.step("the access list is corrected");
     replace_access_list(&cluster, ZkAcl::world_all()).await?;
     until("dual-write goes on by itself", async || cluster.dual_writes().await).await?;
-    cluster.start_together(&[1]).await?;
+    cluster.start_together(&[0]).await?;
     cluster.wait_until_in_sync().await?;
     let verify = cluster.operator.run(&["verify"]).await?;
     run.check("ZooKeeper has what the log has", verify.succeeded(), verify);
     cluster.check_works().await
+}
+
+async fn check_writes(cluster: &Cluster<'_>, broker: i32) {
+    let written = try_join_all((0..3).map(|partition| cluster.client.write(broker, "orders", partition, 10))).await;
+    let seen = written.as_ref().err().map_or_else(|| "it does".to_owned(), Failure::to_string);
+    cluster.run.check(&format!("broker {broker} leads every partition meanwhile"), written.is_ok(), seen);
 }
 
 /// The client has no request that sets a list, so the znode is created anew.
