@@ -14,7 +14,7 @@ use crate::znode::marker::Marker;
 /// What has happened, and what to do.
 pub const RESTORED: &str = "ZooKeeper went back in time, as after a restore from a backup, so it may have rights, \
     passwords and configs that were changed since. The log keeps its own, and takes over none from ZooKeeper: `zk2kraft \
-    verify` shows the differences, and `zk2kraft step verify --mend` writes the log's settings to ZooKeeper. Afterwards restart \
+    step verify` shows the differences, and `zk2kraft step verify --mend` writes the log's settings to ZooKeeper. Afterwards restart \
     the brokers in ZooKeeper mode, because they ignore change notifications whose numbers they have seen before";
 
 /// What a store and its chain tell each other about a restore.

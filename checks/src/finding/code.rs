@@ -134,7 +134,9 @@ codes! {
         "brokers authenticate to each other, but `listener.security.protocol.map` in the controllers' file does not \
          say how their own listener, `CONTROLLER`, is secured. If you give it another name, list both";
     FileMissing = "FILE_MISSING", Blocker,
-        "a certificate or a keytab that the controllers need, and that only your own authority can issue";
+        "a certificate or a keytab that the controllers need, and that only your own authority can issue; or one for the quorum that can't be used";
+    BrokersSilent = "BROKERS_SILENT", Blocker,
+        "no broker answers with the settings in `zk2kraft.toml` and its secrets, for example because the password there is wrong";
     QuorumOpen = "QUORUM_OPEN", Blocker,
         "brokers must log in at the controllers, but the controllers would connect to each other without TLS, so any \
          client that reaches that port could read the log with its secrets";

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use metadata_core::error::Result;
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::client::verify_server_name;
+use tokio_rustls::rustls::pki_types::UnixTime;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
@@ -60,6 +61,24 @@ fn host_of(address: &str) -> io::Result<ServerName<'static>> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
     ServerName::try_from(host).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))
+}
+
+impl PeerTls {
+    /// Checks that the other controllers would accept the one with these files at `host`, now. Blocks on the disk.
+    ///
+    /// # Errors
+    /// `Invalid`, with the file and the reason.
+    pub fn check(&self, host: &str) -> Result<()> {
+        Both::read(self)?;
+        let (roots, chain) = (pem::authorities(&self.authorities)?, pem::certificates(&self.certificate)?);
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots, pem::provider()).build();
+        let verifier = verifier.map_err(|error| unusable(&self.authorities, error))?;
+        let Some((own, signers)) = chain.split_first().filter(|(own, _)| names_host(own, &format!("{host}:0"))) else {
+            return Err(unusable(&self.certificate, format!("its certificate does not name {host}")));
+        };
+        let verified = verifier.verify_client_cert(own, signers, UnixTime::now());
+        verified.map(drop).map_err(|error| unusable(&self.certificate, error))
+    }
 }
 
 impl Both {

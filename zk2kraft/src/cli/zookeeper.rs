@@ -163,6 +163,18 @@ pub fn unusable_file(file: &Path, error: &ConfigError) -> Failure {
 
 /// How to connect to brokers, by the file of `--broker-client-config`, if there is one.
 pub(crate) fn channel_security(file: Option<&Path>) -> Result<ChannelSecurity, Failure> {
+    if let Some(file) =
+        file.filter(|file| Properties::read(file).is_ok_and(|it| it.get("log.dirs").or(it.get("broker.id")).is_some()))
+    {
+        return Err(Failure::usage(format!(
+            "{} is a broker's file, and --broker-client-config takes a client's",
+            file.display()
+        ))
+        .next("leave that file as it is; name it in --broker-config, or have `zk2kraft init` take the login from it")
+        .next(
+            "or write a new one with security.protocol, sasl.mechanism and sasl.jaas.config, as for kafka-topics.sh",
+        ));
+    }
     let security = file.map(broker_service::settings::channel_security).transpose().map_err(|error| {
         Failure::failed("the file of --broker-client-config can't be used").because(&error).next("correct the file")
     })?;

@@ -129,6 +129,11 @@ impl ControllersArgs {
             }
         }
         reasons.sort();
+        if self.from_file.is_some() {
+            return Err(Failure::blocked("no controller leads")
+                .whys(reasons)
+                .next("`zk2kraft status` shows the state of each machine; `zk2kraft migrate` installs and starts the controllers"));
+        }
         Err(steps
             .into_iter()
             .fold(Failure::blocked("no controller leads").whys(reasons), Failure::next)

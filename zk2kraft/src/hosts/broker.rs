@@ -13,7 +13,7 @@ use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use store_kraft::log::BrokerDir;
 
-use super::broker_service::{DROP_IN, find_overridden_keys, make_drop_in};
+use super::broker_service::{DROP_IN, find_obstacle, find_overridden_keys, make_drop_in};
 use super::inspection::{add_report, ask_kafka, describe_failure, try_ports};
 use super::log_listing::read_log_directory;
 use crate::machine::{Machine, Script, ScriptOutput, encode};
@@ -32,6 +32,8 @@ pub(crate) struct BrokerHost<'a> {
     found: BrokerMachine,
     /// What has its service start the new release; empty without systemd.
     drop_in: String,
+    /// Why its service would not start it with the new file and release.
+    obstacle: Option<String>,
     /// Whether its command line or its service allows the addresses of an OAuth provider.
     has_allowed_urls: bool,
     /// The file that it had in ZooKeeper mode, from the beginning of its restart until it is returned.
@@ -59,7 +61,8 @@ impl<'a> BrokerHost<'a> {
                 .next("if brokers share a machine, write {id} for their ids in brokers.config")
                 .next(elsewhere));
         }
-        let mut broker = Self { file, id, found, drop_in: String::new(), has_allowed_urls: false, kept: None };
+        let mut broker =
+            Self { file, id, found, drop_in: String::new(), obstacle: None, has_allowed_urls: false, kept: None };
         let output = broker.found.machine.run(&broker.script().then(shell_command!("read_service"))).await?;
         broker.kept = output.bytes("kept").map(Properties::from_latin1).transpose()?.map(BrokerConfig::from);
         let command_line = broker.found.process.as_ref().map_or("", |it| &it.command_line);
@@ -67,6 +70,7 @@ impl<'a> BrokerHost<'a> {
             [command_line, &output.text("unit")].iter().any(|it| it.contains("oauthbearer.allowed.urls="));
         if file.commands.start_broker.is_none() {
             broker.drop_in = broker.derive_drop_in(&output)?;
+            broker.obstacle = find_obstacle(&output.text("unit"), &broker.found.config_path);
         }
         Ok(broker)
     }
@@ -157,6 +161,10 @@ impl<'a> BrokerHost<'a> {
         addresses: &[String],
     ) -> (MachineFacts, Vec<BrokerDir>) {
         let mut facts = MachineFacts::new(self.host(), Some(self.id));
+        facts.faults.extend(self.obstacle.iter().map(|why| MachineFault::Unusable {
+            cause: format!("its service would not start it with the new file and release: {why}"),
+            remedy: "change that in the service, then run `systemctl daemon-reload` there; the broker need not be restarted".to_owned(),
+        }));
         let dirs = self.log_dirs();
         let logs: BTreeSet<_> = dirs.iter().map(|dir| dir.join(PARTITION_DIR)).chain([self.metadata_log()]).collect();
         let mut script = self.script().then(shell_command!("inspect_machine \"$log_dir\"")).then(try_ports(addresses));

@@ -52,6 +52,26 @@ pub(super) fn make_drop_in(unit: &str, release: &str) -> Option<String> {
     ))
 }
 
+/// Why a service would not start the broker with the file `config` and our drop-in, if its text shows that.
+pub(super) fn find_obstacle(unit: &str, config: &str) -> Option<String> {
+    let mut file = "";
+    for line in unit.lines().map(str::trim) {
+        if line.starts_with("# /") && line.contains(".service") {
+            file = line.rsplit_once(".d/").map_or("", |(_, name)| name);
+        } else if file > DROP_IN && line.split('=').next().map(str::trim) == Some("ExecStart") {
+            return Some(format!(
+                "its drop-in {file} sets ExecStart, and would overrule {DROP_IN}, whose name sorts before it"
+            ));
+        }
+    }
+    let (command, _) = find_start_script(unit)?;
+    let names_it =
+        |word: &str| Some(word.trim_start_matches(['.', '/'])).is_some_and(|it| !it.is_empty() && config.ends_with(it));
+    // A variable may stand for the file.
+    let may_name_it = command.contains(['$', '%']) || command.split([' ', '\t', '\'', '"', ';']).any(names_it);
+    (!may_name_it).then(|| format!("its ExecStart does not name {config}"))
+}
+
 /// The keys of the settings on the command line in a drop-in.
 pub(super) fn find_overridden_keys(drop_in: &str) -> impl Iterator<Item = &str> {
     let settings = drop_in
@@ -70,6 +90,28 @@ mod tests {
         let line =
             "ExecStart=start file --override broker.id=1 --override=a=b \\\n --override \\\n 'super.users=User:A B'\n";
         assert_eq!(find_overridden_keys(line).collect::<Vec<_>>(), ["broker.id", "a", "super.users"]);
+    }
+
+    #[test]
+    fn a_service_that_would_ignore_the_new_file_or_release_is_named() {
+        let start = |file: &str| format!("ExecStart=/k/bin/kafka-server-start.sh {file}\n");
+        let with_drop_in = |name: &str, line: &str| {
+            format!("# /lib/zzz.service\n{}# /etc/zzz.service.d/{name}\n{line}", start("/k/s.properties"))
+        };
+        for (unit, expected) in [
+            (start("/k/s.properties --override a=b"), None),
+            (start("../s.properties"), None),
+            (start("${FILE}"), None),
+            (start("/k/old.properties"), Some("does not name")),
+            (with_drop_in("override.conf", &start("/k/s.properties")), None),
+            (with_drop_in(DROP_IN, &start("/k/s.properties")), None),
+            (with_drop_in("zzz.conf", "ExecStartPre=/bin/true"), None),
+            (with_drop_in("zzz.conf", &start("/k/s.properties")), Some("zzz.conf sets ExecStart")),
+        ] {
+            let found = find_obstacle(&unit, "/k/s.properties");
+            assert_eq!(found.is_some(), expected.is_some(), "{unit}");
+            assert!(found.zip(expected).is_none_or(|(found, part)| found.contains(part)), "{unit}");
+        }
     }
 
     #[test]

@@ -85,7 +85,16 @@ impl Machine {
         let output = running.await.map_err(|error| self.unreachable(error.to_string()))?;
         match ScriptOutput::parse(&output.stdout) {
             Some(parsed) if output.status.success() => Ok(parsed),
-            Some(_) => Err(Failure::failed(format!("a command on {} has failed", self.host)).whys(complaints(&output))),
+            Some(parsed) => {
+                let failure =
+                    Failure::failed(format!("a command on {} has failed", self.host)).whys(complaints(&output));
+                Err(match parsed.text("user").as_str() {
+                    "root" => failure,
+                    user => failure.next(format!(
+                        "it ran as the user {user}: have `reach` run commands as root, for example with sudo"
+                    )),
+                })
+            }
             None => Err(self.unreachable(complaints(&output).join(" "))),
         }
     }
@@ -99,13 +108,20 @@ impl Machine {
         let file = std::fs::File::open(from).map_err(|error| failed().because(&error))?;
         let mut shell = detached_shell(&format!("{} dd of={to} bs=1048576", self.reach));
         let output = shell.stdin(file).kill_on_drop(true).output().await.map_err(|error| failed().because(&error))?;
-        if output.status.success() { Ok(()) } else { Err(failed().whys(complaints(&output))) }
+        if output.status.success() {
+            Ok(())
+        } else {
+            Err(failed()
+                .whys(complaints(&output))
+                .next("check the free space there, and that `reach` runs commands as root"))
+        }
     }
 
     fn unreachable(&self, why: String) -> Failure {
-        Failure::failed(format!("{} can't be reached", self.host))
-            .why(why)
-            .next(format!("make this work without a password, or change `reach`: {} id", self.reach))
+        Failure::failed(format!("{} can't be reached", self.host)).why(why).next(format!(
+            "check that name; then make this work without a password, or change `reach`: {} id",
+            self.reach
+        ))
     }
 }
 

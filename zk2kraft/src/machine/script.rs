@@ -44,7 +44,11 @@ impl Script {
 
     /// A shell reads the braces to their end before it runs anything in them, so a connection that breaks early changes nothing.
     pub(super) fn text(&self) -> String {
-        format!("{COMMON}\n{}\n{{\necho; echo {BEGIN}\n{}\n}} </dev/null\n", self.functions, self.lines.join("\n"))
+        format!(
+            "{COMMON}\n{}\n{{\necho; echo {BEGIN}; id -un | emit user\n{}\n}} </dev/null\n",
+            self.functions,
+            self.lines.join("\n")
+        )
     }
 }
 

@@ -11,6 +11,7 @@ use super::survey::{Survey, SurveyedMachine};
 use super::{LOOK_EVERY, Migration};
 use crate::export::at_work;
 use crate::hosts::{ControllerHost, DataDirState, OwnProgram};
+use crate::roll::Waits;
 
 /// A controller reads its whole log before it answers.
 const STARTED_WITHIN: Duration = Duration::from_secs(180);
@@ -60,6 +61,9 @@ impl Migration<'_> {
             )
             .await?;
         }
+        for ((host, _), paths) in at_once.iter().filter(|((_, it), _)| it.data_dir() == Some(DataDirState::Ours)) {
+            self.shell.say_with_time(format_args!("{} has another {}", host.host(), paths.join(", ")));
+        }
         let replace = async |host: &ControllerHost<'_>, paths: &[String]| {
             self.shell.say_with_time(format_args!("installing controller {} on {}", host.id, host.host()));
             // The files change only while it is stopped, so that a controller that has them also runs with them.
@@ -95,6 +99,7 @@ impl Migration<'_> {
         is_enough: impl Fn(&Survey) -> bool,
     ) -> Result<Survey, Failure> {
         let (deadline, mut has_tried) = (Instant::now() + STARTED_WITHIN, false);
+        let mut waits = Waits::begin(Instant::now());
         loop {
             let survey = self.survey().await;
             if is_enough(&survey) {
@@ -110,6 +115,11 @@ impl Migration<'_> {
             let due = stopped().filter(|(_, it)| !has_tried || it.state.as_ref().is_ok_and(|it| !it.has_failed));
             try_join_all(due.map(|(host, _)| host.start())).await?;
             has_tried = true;
+            let quorum = survey.newest_status().and_then(|it| it.quorum.as_ref());
+            let silent = quorum.map_or_else(|| vec!["no controller answers yet".to_owned()], |it| it.out_of_step());
+            if let Some(told) = waits.go_on(&silent, Duration::MAX, Instant::now())?.filter(|it| !it.is_empty()) {
+                self.shell.say_with_time(format_args!("waiting: {told}"));
+            }
             sleep(LOOK_EVERY).await;
         }
     }

@@ -51,6 +51,16 @@ pub(super) fn lines(file: &MigrationFile, survey: &Survey, roll: Option<&RollRep
     lines.extend(
         survey.machines.iter().filter_map(|it| it.state.as_ref().err()).map(|failure| format!("WARNING: {failure}")),
     );
+    let down = survey.machines.iter().filter(|it| it.data_dir() == Some(DataDirState::Ours) && it.status().is_none());
+    let has_journal = file.commands.start_controller.is_none();
+    lines.extend(down.filter(|_| has_journal).map(|it| {
+        format!(
+            "on {} `journalctl --unit zk2kraft-{}` says why it is down; `zk2kraft migrate` starts it",
+            it.host, it.id
+        )
+    }));
+    let why_none_leads = status.filter(|_| survey.leader().is_none()).and_then(|it| it.reason.as_ref());
+    lines.extend(why_none_leads.into_iter().flat_map(|reason| labelled_lines("WAITING: ", reason)));
     lines.extend(survey.leader().into_iter().flat_map(describe_health));
     lines
 }

@@ -23,7 +23,7 @@ use chrono::Local;
 use controller::audit::operator;
 use controller::control::Request;
 use controller::failure::{Exit, Failure, refuse};
-use controller::roll::{BeforeRestart, RollQuestion, RollReport};
+use controller::roll::{BeforeRestart, RollQuestion, RollReport, Standing};
 use futures::future::{join_all, try_join_all};
 use futures::stream::{self, StreamExt as _};
 use kafka_config::kraft_mode::refusals;
@@ -54,6 +54,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// How often a permit to restart brokers is renewed.
 const RENEWED_EVERY: Duration = Duration::from_secs(10);
+
+/// After this time a broker in `/brokers/ids` is not the one that was stopped. ZooKeeper ends a session after at most 40 s, by default.
+const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(90);
 
 /// How long the permit outlives a process that was killed, if the restart runs on the broker's machine, where a lock keeps a second one out.
 const SHORT_PERMIT: Duration = Duration::from_secs(40);
@@ -213,6 +216,7 @@ impl<'a> Roll<'a> {
         let (mut rolled, mut pace, mut warned) = (Rolled::default(), Pace::default(), BTreeSet::new());
         let (mut restarted, mut began) = (BTreeSet::new(), Instant::now());
         let (mut waits, mut renewed, mut started) = (Waits::begin(began), began, Vec::new());
+        let mut last_restart = began;
         loop {
             let looked = Instant::now();
             let (reasons, within) = match self.look().await {
@@ -242,6 +246,10 @@ impl<'a> Roll<'a> {
                         rolled.restarted.extend(ids);
                         waits = Waits::begin(Instant::now());
                     }
+                    if matches!(self.access, BrokerAccess::Machines(_)) && last_restart.elapsed() > SESSION_ENDS_WITHIN
+                    {
+                        refuse_zookeeper_mode(&roll, &restarted)?;
+                    }
                     match next_step(&roll, &self.order.question, &restarted, self.interrupt.is_requested())? {
                         Step::Done => return Ok(rolled),
                         Step::Stop => return Err(interrupted(&roll)),
@@ -260,7 +268,7 @@ impl<'a> Roll<'a> {
                                 }
                                 self.restart(&ready).await?;
                                 restarted.extend(ids);
-                                started = ready;
+                                (started, last_restart) = (ready, Instant::now());
                                 waits = Waits::begin(Instant::now());
                                 continue;
                             }
@@ -447,6 +455,16 @@ impl Ready<'_> {
             Restarter::Command(commands) => commands.restart(&self.new).await,
             Restarter::Machine(host, _) => host.restart_in_kraft_mode(&self.new).await,
         }
+    }
+}
+
+/// Refuses to wait for a broker that has come back as it was, because it would stay so.
+fn refuse_zookeeper_mode(roll: &RollReport, restarted: &BTreeSet<i32>) -> Result<(), Failure> {
+    match restarted.iter().find(|id| roll.standing(**id) == Standing::InZooKeeperMode) {
+        None => Ok(()),
+        Some(id) => Err(Failure::failed(format!("broker {id} runs in ZooKeeper mode after its restart"))
+            .why("it was not stopped, or was started with its old file")
+            .next("correct its service, or the commands in zk2kraft.toml; then run the same command again")),
     }
 }
 

@@ -1,9 +1,13 @@
 //! The quorum's own authority and certificates, and requests for those that the operator's authority must sign. All are PEM.
 
-pub(super) use self::with_rcgen::{certify_authority, certify_controller, generate_key, request_certificate};
+pub(super) use self::with_rcgen::{
+    certify_authority, certify_controller, check_controller, generate_key, request_certificate,
+};
 
 #[cfg(feature = "tls")]
 mod with_rcgen {
+    use std::path::PathBuf;
+
     use chrono::{Datelike as _, Utc};
     use rcgen::{
         BasicConstraints, CertificateParams, DistinguishedName, DnType, Error, ExtendedKeyUsagePurpose, IsCa, Issuer,
@@ -56,6 +60,16 @@ mod with_rcgen {
         })())
     }
 
+    /// Whether the others would accept the controller on `host` with the key and the certificate in `keystore`.
+    pub(in crate::setup) fn check_controller(
+        host: &str,
+        keystore: PathBuf,
+        authorities: PathBuf,
+    ) -> Result<(), String> {
+        let files = store_kraft::PeerTls { authorities, certificate: keystore.clone(), key: keystore };
+        files.check(host).map_err(|error| error.to_string())
+    }
+
     /// A signing request for `host` with this key.
     pub(in crate::setup) fn request_certificate(host: &str, key: &str) -> Result<String, String> {
         explained((|| of_host(host)?.serialize_request(&KeyPair::from_pem(key)?)?.pem())())
@@ -74,6 +88,14 @@ mod with_rcgen {
 
     pub(in crate::setup) fn certify_controller(_: &str, _: &str) -> Result<String, String> {
         generate_key()
+    }
+
+    pub(in crate::setup) fn check_controller(
+        _: &str,
+        _: std::path::PathBuf,
+        _: std::path::PathBuf,
+    ) -> Result<(), String> {
+        generate_key().map(drop)
     }
 
     pub(in crate::setup) fn request_certificate(_: &str, _: &str) -> Result<String, String> {

@@ -14,7 +14,7 @@ use kafka_config::private_file::{PrivateFile, write_private};
 use metadata_core::id::NodeId;
 use nix::unistd::geteuid;
 
-use super::certificates::{certify_authority, certify_controller, generate_key, request_certificate};
+use super::certificates::{certify_authority, certify_controller, check_controller, generate_key, request_certificate};
 use super::controller_file::{FURTHER_KEYSTORE, QUORUM_AUTHORITY, quorum_keystore};
 use super::migration_file::MigrationFile;
 
@@ -134,6 +134,10 @@ impl MigrationFolder {
                 let key = authority_key()?;
                 self.read_or_make(QUORUM_AUTHORITY, || certify_authority(&key))?;
                 self.read_or_make(&quorum_keystore(host), || certify_controller(host, &key))?;
+            }
+            if let Err(why) = check_controller(host, self.secret(&quorum_keystore(host)), self.secret(QUORUM_AUTHORITY))
+            {
+                missing.insert(quorum_keystore(host), format!("delete it, and a new one is made, because {why}"));
             }
             for name in file.controller_file(member, &Properties::new(), "").needs {
                 if let Some(stem) = keystore_stem(&name, host) {
@@ -291,6 +295,28 @@ mod tests {
             [(1000, 0o664, false), (0, 0o600, false), (1001, 0o644, true), (1000, 0o666, true)]
         {
             assert_eq!(is_controlled_by_others(owner, mode, &[0, 1000]), is_refused, "{owner}, {mode:o}");
+        }
+    }
+
+    #[test]
+    fn a_certificate_that_the_quorum_would_refuse_is_named_and_made_anew_once_it_is_deleted() {
+        let temporary = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let ([folder, other], file) =
+            (temporary.each_ref().map(|it| MigrationFolder { path: it.path().to_owned() }), example());
+        let read = |folder: &MigrationFolder, name| {
+            assert_eq!(folder.complete_secrets(&file).unwrap(), BTreeMap::new());
+            fs::read_to_string(folder.secret(name)).unwrap()
+        };
+        for (text, why) in [
+            (read(&folder, "a-quorum.pem"), "does not name b"),
+            (read(&other, "b-quorum.pem"), "invalid peer certificate"),
+            ("garbage".to_owned(), "no certificate"),
+        ] {
+            folder.write_secret("b-quorum.pem", &text).unwrap();
+            let missing = folder.complete_secrets(&file).unwrap();
+            assert!(missing.len() == 1 && missing["b-quorum.pem"].contains(why), "{missing:?}");
+            fs::remove_file(folder.secret("b-quorum.pem")).unwrap();
+            read(&folder, "b-quorum.pem");
         }
     }
 

@@ -69,9 +69,9 @@ impl Setup {
     /// One is missing, or can't be read.
     pub(crate) fn files_for(&self, id: NodeId) -> Result<BTreeMap<String, Vec<u8>>, Failure> {
         if !self.missing.is_empty() {
-            let failure = Failure::blocked("files are missing that only you can supply");
+            let failure = Failure::blocked("files for the controllers are missing, or can't be used");
             let failure = failure.whys(self.missing.iter().map(|(name, how)| format!("secrets/{name}: {how}")));
-            return Err(failure.next("add them, then run the same command again").field("missing", &self.missing));
+            return Err(failure.next("do that, then run the same command again").field("missing", &self.missing));
         }
         self.folder.files_for(&self.file, self.member(id))
     }

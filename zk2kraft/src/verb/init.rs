@@ -65,7 +65,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         (Some(target), _) => render(&Setup::require()?, target),
         (None, Some(file)) => Err(Failure::blocked(format!("this folder has the {FILE_NAME} of cluster {} already", file.cluster))
             .next("use one folder for each cluster")
-            .next("to write it again, delete it, but keep the folder secrets: controllers may run with its keys and passwords")),
+            .next("to write that file again, delete it, but keep the folder secrets: controllers may run with its keys and passwords")),
         (None, None) => Interrupt::listen()?.unless_requested(describe_cluster(args, &folder, shell)).await,
     }
 }
