@@ -140,6 +140,7 @@ mod tests {
                 "next  finalize     asks first; can't be undone",
                 "      hand-over    Kafka's own controllers take the place of ours",
                 "      finish       raises metadata.version, and removes zk2kraft",
+                "on c3 `journalctl --unit zk2kraft-3002` says why it is down; `zk2kraft migrate` starts it",
                 "ZooKeeper is up to date",
             ]
         );
