@@ -41,8 +41,9 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
         ),
         MachineFault::Overridden(key) => (
             Code::BrokerConfigRefused,
-            format!("its command line overrides {key}, which must change in KRaft mode"),
-            "move that setting into its file, and restart it".to_owned(),
+            format!("its command line overrides {key}, so its file for KRaft mode would not count for that"),
+            "take that out of its service; if it runs with that setting, move it into its file, and restart it"
+                .to_owned(),
         ),
         MachineFault::MissingOption(option) => (
             Code::JavaOptionMissing,

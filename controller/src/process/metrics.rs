@@ -7,6 +7,7 @@ use migration::{MetadataType, NodeKind};
 
 use super::Controller;
 use crate::monitoring::{Census, MemberReading, Progressed, Rates, Reading, Role};
+use crate::takeover::Standing;
 
 impl Controller {
     /// The totals so far, from which rates are calculated.
@@ -45,7 +46,7 @@ impl Controller {
             migration_state: image.zk_migration_state().code(),
             metadata_type: (log_end > 0)
                 .then(|| MetadataType::of(NodeKind::Controller, image.zk_migration_state()).code()),
-            on_trial: self.is_on_trial(),
+            on_trial: Standing::is_on_trial(&*self.log),
             driver_state: status.state.to_string(),
             census: copied.then(|| Census::of(&image)),
             lag_records: status.lag_records(),

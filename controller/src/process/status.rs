@@ -28,6 +28,7 @@ use crate::report::{
 };
 
 use super::Controller;
+use crate::takeover::Standing;
 
 impl Controller {
     /// The age of the first record that ZooKeeper lacks, in milliseconds: 0 if it lacks none, `None` if that is not
@@ -135,7 +136,7 @@ impl Controller {
                 .collect(),
             modes: BrokerModes::of(&image),
             taking_over: !self.is_proved(),
-            on_trial: self.is_on_trial(),
+            on_trial: Standing::is_on_trial(&*self.log),
             waits_for_brokers: self.why_sealed().is_none() && waits_only_for_brokers(&status),
             served: self.served(),
             unready: unready(&status),

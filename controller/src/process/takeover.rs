@@ -55,10 +55,6 @@ impl Controller {
         Standing::of(&*self.log).map_or_else(|| self.log.standing_order().is_none(), |standing| standing.proved)
     }
 
-    pub(super) fn is_on_trial(&self) -> bool {
-        Standing::of(&*self.log).is_some_and(|standing| standing.order.trial_seconds.is_some() && !standing.proved)
-    }
-
     /// Whether a takeover is under way. It ends when the brokers work with this controller, or have their own one back.
     pub fn sees_a_takeover_through(&self) -> bool {
         self.takeover.is_some() && !self.is_proved()

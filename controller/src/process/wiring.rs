@@ -111,7 +111,10 @@ impl ControllerBuilder {
             Some(brokers) => Some(self.serve(brokers, &handle, &writer, deliveries).await?),
             None => None,
         };
-        attended.push(self.log.attend("finishing a rollback", giving_back.clone().finish_interrupted_rollbacks()));
+        attended.push(self.log.attend(
+            "finishing a rollback",
+            giving_back.clone().finish_interrupted_rollbacks(crate::takeover::Standing::is_on_trial),
+        ));
         let takeover = serving.as_ref().filter(|_| self.takes_over()).map(|(serving, _)| Takeover {
             own: self.data_dir.node_id,
             log: Arc::clone(&self.log),

@@ -6,10 +6,13 @@
 //! | leads | runs the rollback again, which finds out whether the role was given back |
 //! | follows a leader | nothing: the leader's seal reaches it |
 //! | has no leader | reads ZooKeeper, and stops if the role was given back, because the others may have stopped |
+//!
+//! The last row also holds for a controller that has the copy of a trial, and was down when its rollback began.
 
 use std::time::Duration;
 
-use store_kraft::QuorumSeal;
+use metadata_core::record::ZkMigrationState;
+use store_kraft::{QuorumLog, QuorumSeal};
 use tokio::time::sleep;
 
 use super::{GivingBack, RollbackOrder, end_after_rollback, seal_keeper};
@@ -22,13 +25,19 @@ const ORDER: RollbackOrder = RollbackOrder { dry_run: false, election_max: Durat
 
 impl GivingBack {
     /// Runs until this controller's work has ended.
-    pub(crate) async fn finish_interrupted_rollbacks(self) {
+    pub(crate) async fn finish_interrupted_rollbacks(self, is_on_trial: fn(&dyn QuorumLog) -> bool) {
         let keeper = || seal_keeper(&self.data_dir.path, &*self.log);
         loop {
             let was_interrupted = self.is_interrupted();
             sleep(RETRY_PAUSE).await;
             if self.over.borrow().is_some() {
                 return;
+            }
+            // Before the copy it is no sign of anything if ZooKeeper has no trace of this log.
+            let is_copied = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
+            let may_have_missed_end = is_copied && is_on_trial(&*self.log) && self.log.quorum().leader.is_none();
+            if may_have_missed_end && matches!(self.store.has_trace_of_quorum().await, Ok(false)) {
+                return end_after_rollback(keeper(), &self.over).await;
             }
             if !(was_interrupted && self.is_interrupted()) {
                 continue;

@@ -50,6 +50,11 @@ pub(crate) struct Standing {
 }
 
 impl Standing {
+    /// Whether the order in this log is that of a trial.
+    pub(crate) fn is_on_trial(log: &dyn QuorumLog) -> bool {
+        Self::of(log).is_some_and(|standing| standing.order.trial_seconds.is_some() && !standing.proved)
+    }
+
     /// An order that is given while these brokers are in `/brokers/ids`.
     pub(crate) fn new(order: GoOrder, alive: &BTreeMap<NodeId, BrokerPresence>) -> Self {
         let epochs = alive.values().filter_map(|broker| match broker.incarnation {

@@ -163,9 +163,11 @@ pub fn unusable_file(file: &Path, error: &ConfigError) -> Failure {
 
 /// How to connect to brokers, by the file of `--broker-client-config`, if there is one.
 pub(crate) fn channel_security(file: Option<&Path>) -> Result<ChannelSecurity, Failure> {
-    if let Some(file) =
-        file.filter(|file| Properties::read(file).is_ok_and(|it| it.get("log.dirs").or(it.get("broker.id")).is_some()))
-    {
+    if let Some(file) = file.filter(|file| {
+        Properties::read(file).is_ok_and(|it| {
+            it.get("process.roles") != Some("controller") && it.get("log.dirs").or(it.get("broker.id")).is_some()
+        })
+    }) {
         return Err(Failure::usage(format!(
             "{} is a broker's file, and --broker-client-config takes a client's",
             file.display()

@@ -108,8 +108,8 @@ remove_service() {
 # The arguments are our files. Those stay that Kafka's controller reads. The program goes last, because it shows that something is left.
 remove_ours_beside_kafka() {
     [ -f "$kafka_file" ] && [ ! -d "$data/raft" ] || fail "$data does not belong to Kafka's controller"
-    for path; do grep -qF "$path" "$kafka_file" || rm -f "$path"; done
     rm -rf "$data/before-hand-over" "$data/rolled-back" "$data/kafka.properties"
+    for path; do grep -qF "$path" "$kafka_file" || rm -f "$path"; done
     remove_service
     rm -f "$program.$id.part" "$program"
 }

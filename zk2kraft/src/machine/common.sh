@@ -54,6 +54,9 @@ inspect_machine() {
 # file whose path follows the argument $4. More arguments may follow.
 run_kafka_tool() {
     folder=$(mktemp -d)
+    # The file has passwords, and the script may end at any command.
+    trap 'rm -rf "$folder"' EXIT
+    trap 'exit 1' HUP INT PIPE TERM
     tool_user=$1 tool=$release/bin/$2 flag=$4
     decode "$3" >"$folder/properties"
     shift 4

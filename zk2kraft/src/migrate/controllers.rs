@@ -7,7 +7,7 @@ use controller::failure::Failure;
 use futures::future::{join_all, try_join_all};
 use tokio::time::{Instant, sleep};
 
-use super::survey::{Survey, SurveyedMachine};
+use super::survey::{Stage, Survey, SurveyedMachine};
 use super::{LOOK_EVERY, Migration};
 use crate::export::at_work;
 use crate::hosts::{ControllerHost, DataDirState, OwnProgram};
@@ -131,9 +131,15 @@ async fn explain_standstill<'a>(survey: &Survey, stopped: impl Iterator<Item = &
     };
     let silent = survey.newest_status().and_then(|it| it.quorum.as_ref()).map(|quorum| quorum.out_of_step());
     let stopped = join_all(stopped.map(explain)).await;
-    Failure::failed("the controllers are not ready")
+    let failure = Failure::failed("the controllers are not ready")
         .whys(silent.filter(|_| stopped.is_empty()).unwrap_or_default())
         .whys(stopped)
         .whys(survey.machines.iter().filter_map(|it| Some(it.state.as_ref().err()?.to_string())))
-        .next("fix that, in zk2kraft.toml if it is about a controller's file, then run the same command again")
+        .next("fix that, in zk2kraft.toml if it is about a controller's file, then run the same command again");
+    match survey.stage() {
+        Some(Stage::Controllers) => failure.next(
+            "if one still has the log of an earlier attempt, `zk2kraft rollback` removes all, and you can begin anew",
+        ),
+        _ => failure,
+    }
 }

@@ -39,6 +39,10 @@ impl Migration<'_> {
             }
         }
         let release = self.find_release().await?;
+        // An earlier run may have ended before that, and the machines don't show it.
+        if !self.are_partitions_checked.get() {
+            self.check_partitions(&survey, release).await?;
+        }
         // It is asked on each machine, because nothing of ours is removed beside a controller that does not work.
         for host in &self.hosts {
             self.raise_metadata_version(host, release).await?;

@@ -63,8 +63,14 @@ impl Migration<'_> {
         self.start_kafka_everywhere(&survey).await?;
         let survey = self.survey().await;
         survey.require_all_machines()?;
-        let release = self.find_release().await?;
-        let unchecked = self.hosts_where(&survey, |it| it.has_files_set_aside && it.has_program);
+        let partitions = self.check_partitions(&survey, self.find_release().await?).await?;
+        self.replace_lost_logs(partitions).await
+    }
+
+    /// Waits until Kafka's controllers lead, and every partition has a leader that had one before. Returns the number of partitions; 0 if
+    /// no machine has the state from before any longer.
+    pub(super) async fn check_partitions(&self, survey: &Survey, release: KafkaRelease) -> Result<u64, Failure> {
+        let unchecked = self.hosts_where(survey, |it| it.has_files_set_aside && it.has_program);
         let results = try_join_all(unchecked.into_iter().map(|host| {
             let flags = shell_command!(
                 "--to {} --wait {} --broker-client-config {}",
@@ -83,7 +89,8 @@ impl Migration<'_> {
                 result["leader"], result["partitions_online"], result["partitions"]
             ));
         }
-        self.replace_lost_logs(results.first().and_then(|it| it["partitions"].as_u64()).unwrap_or_default()).await
+        self.are_partitions_checked.set(true);
+        Ok(results.first().and_then(|it| it["partitions"].as_u64()).unwrap_or_default())
     }
 
     /// Starts Kafka's controller on each machine that has lost its log. That is Kafka's own way to replace a disk, and needs a

@@ -55,6 +55,8 @@ pub(crate) struct Migration<'a> {
     despite_brokers: bool,
     /// Whether the cluster is too large for a backup on the way; `None` until this run has checked it.
     is_large: Cell<Option<bool>>,
+    /// Whether this run has seen that the partitions have their leaders under Kafka's controllers.
+    are_partitions_checked: Cell<bool>,
 }
 
 impl<'a> Migration<'a> {
@@ -76,6 +78,7 @@ impl<'a> Migration<'a> {
             is_confirmed,
             despite_brokers: false,
             is_large: Cell::new(None),
+            are_partitions_checked: Cell::new(false),
         })
     }
 

@@ -66,14 +66,15 @@ impl Migration<'_> {
         self.shell.say_with_time("taking over");
         let taken = self.controllers.go(&Request::Go { order: GoOrder { trial_seconds, ..GoOrder::default() } }).await;
         if taken.is_err() || trial_seconds.is_some() {
+            if let Ok(report) = &taken {
+                self.shell.say_with_time(format_args!(
+                    "{} worked with the new controllers, and have their own one again",
+                    counted(report.brokers.len(), "broker")
+                ));
+            }
             // After a trial they begin with new logs, and after a takeover that has failed they stop.
             let started = self.start_controllers().await;
-            let report = taken?;
-            self.shell.say_with_time(format_args!(
-                "{} worked with the new controllers, and have their own one again",
-                counted(report.brokers.len(), "broker")
-            ));
-            return started.map(|_| false);
+            return taken.and(started).map(|_| false);
         }
         self.shell.say_with_time("the controllers are in charge, and every change goes to ZooKeeper as well");
         self.show().await;

@@ -20,6 +20,7 @@ mod interrupted_takeover;
 mod late_topics;
 mod left_out_broker;
 mod locked_partition;
+mod missed_trial;
 mod moved_settings;
 mod no_spare_replica;
 mod old_tools;
@@ -92,6 +93,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "early-dry-run", labels: &["C12"], run: |run| Box::pin(early_dry_run::run(run)) },
     Scenario { name: "permanent-trial", labels: &["C12"], run: |run| Box::pin(permanent_trial::run(run)) },
     Scenario { name: "awaited-topic", labels: &["C13"], run: |run| Box::pin(awaited_topic::run(run)) },
+    Scenario { name: "missed-trial", labels: &[], run: |run| Box::pin(missed_trial::run(run)) },
     Scenario { name: "locked-partition", labels: &[], run: |run| Box::pin(locked_partition::run(run)) },
     Scenario { name: "recreated-topic", labels: &[], run: |run| Box::pin(recreated_topic::run(run)) },
     Scenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },

@@ -1,0 +1,29 @@
+//! A controller is down when a trial ends, and comes back with the trial's log after the others have begun anew.
+
+use controller::failure::Failure;
+use metadata_core::id::NodeId;
+
+use crate::harness::{Cluster, FIRST_CONTROLLER, Run, Setup, until};
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(1).controllers(3)).await?;
+    cluster.fill_topic("orders", &[&[0]], 100).await?;
+    cluster.start_controllers().await?;
+
+    run.step("a follower is killed during a trial");
+    let trial = cluster.operator.spawn(&["go", "--trial", "5"])?;
+    until("the trial runs", async || cluster.dual_writes().await).await?;
+    let follower = FIRST_CONTROLLER + i32::from(cluster.leading_controller().await == Some(NodeId(FIRST_CONTROLLER)));
+    until("it has the copy", async || cluster.status_of(follower).await["migration_state"] == "MIGRATION").await?;
+    cluster.controllers.signal(NodeId(follower), "KILL")?;
+    let trial = trial.finish().await?;
+    run.check("the trial passes", trial.succeeded() && cluster.is_governed_by_broker().await, trial);
+
+    run.step("it is started again");
+    cluster.controllers.restart(|id| id.0 == follower)?;
+    let waiting = cluster.wait_until_controllers_wait_again().await;
+    run.check("it begins anew too", waiting.is_ok(), cluster.operator.run(&["status"]).await?);
+    let go = cluster.operator.run(&["go"]).await?;
+    run.check("the three take over", go.succeeded(), go);
+    cluster.check_works().await
+}
