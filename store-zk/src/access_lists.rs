@@ -4,7 +4,7 @@
 //! Brokers set a znode's list when they create it, and `zookeeper.set.acl` may have been turned on years after the
 //! first topic. One znode's list therefore says nothing about another's, so all of them are read. The exception is a
 //! cluster with more than [`PARTITIONS_READ_MAX`] partitions, where that takes minutes, because ZooKeeper can't read
-//! lists in batches. There, each topic's first and last partition, the oldest and the newest, stand for those between.
+//! lists in batches. There, each topic's own znode and the state of its last partition, the oldest and the newest, stand for those between.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -174,13 +174,13 @@ impl Znodes {
     }
 }
 
-/// The znodes at and below the path of a topic: of all its partitions, or of the first and the last.
-fn znodes_of_topic(topic: String, mut partitions: Vec<String>, reads_all: bool) -> Vec<String> {
-    if !reads_all && partitions.len() > 2 {
-        partitions.sort_by_cached_key(|name| name.parse::<i32>().ok());
-        partitions.drain(1..partitions.len() - 1);
-    }
+/// The znodes at and below the path of a topic: all, or its own and the state of its last partition.
+fn znodes_of_topic(topic: String, partitions: Vec<String>, reads_all: bool) -> Vec<String> {
     let parent = format!("{topic}/partitions");
+    if !reads_all {
+        let last = partitions.iter().max_by_key(|name| name.parse::<i32>().ok());
+        return last.map(|name| format!("{parent}/{name}/state")).into_iter().chain([topic]).collect();
+    }
     let below = partitions.iter().flat_map(|name| [format!("{parent}/{name}"), format!("{parent}/{name}/state")]);
     below.chain([topic, parent.clone()]).collect()
 }
@@ -337,10 +337,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn in_a_large_cluster_the_first_and_the_last_partition_of_each_topic_are_read() {
+    async fn in_a_large_cluster_only_the_last_partition_of_each_topic_is_read() {
         let client = ZkClientConfig::from_connect_string("z:1").unwrap();
         for (locked, partitions_max, is_found) in
-            [(5, 11, true), (5, 10, false), (0, 10, true), (10, 10, true), (9, 10, false)]
+            [(5, 11, true), (5, 10, false), (0, 10, false), (10, 10, true), (9, 10, false)]
         {
             let state = |partition| format!("/brokers/topics/t/partitions/{partition}/state");
             let above =
