@@ -260,11 +260,12 @@ fn is_owned(acl: &ZkAcl) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use kafka_config::Properties;
+
     use super::*;
     use crate::backup::{KeptZnode, Origin};
     use crate::client::config::ZkSettings;
     use crate::fake::FakeZooKeeper;
-    use kafka_config::Properties;
 
     fn entry(permissions: Permissions, scheme: &'static str, id: &'static str) -> AclEntry {
         AclEntry { permissions, scheme: scheme.into(), id: id.into() }

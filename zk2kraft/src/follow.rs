@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::wording::labelled_lines;
 use controller::failure::Failure;
 use controller::{Controller, Ending, StatusReport, peak_resident_bytes, why_it_stopped};
 use metadata_core::error::ErrorKind;
@@ -12,7 +11,7 @@ use migration::{Decision, Reasons, State, Status};
 use tokio::time::interval;
 
 use crate::cli::{Interrupt, Progress, Shell};
-use crate::wording::describe_copy;
+use crate::wording::{describe_copy, labelled_lines};
 
 /// How often to check the progress of states that don't report it.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

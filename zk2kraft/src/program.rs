@@ -1,6 +1,5 @@
 //! A program of verbs: reads the command line, runs the verb, reports how it ended.
 
-use crate::wording::FailureText as _;
 use std::pin::Pin;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -10,6 +9,7 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use controller::failure::{Exit, Failure};
 
 use crate::cli::{LogFormat, Shell, VerbResult, start_logging};
+use crate::wording::FailureText as _;
 
 /// The verbs of a program.
 pub trait Verbs: Subcommand {

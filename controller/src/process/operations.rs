@@ -12,6 +12,7 @@ use migration::finalization::{Finalization, FinalizeOptions};
 use migration::gate::GateStatus;
 use tokio::time::timeout;
 
+use super::Controller;
 use crate::change::Change;
 use crate::changes::{self};
 use crate::compare::{Compared, Showing, compare};
@@ -21,8 +22,6 @@ use crate::quorum::{QuorumReport, lead, members_unchanged};
 use crate::report::modes::BrokerModes;
 use crate::report::refusal::reasons_of;
 use crate::report::{FinalizeChecks, FinalizeReport, SyncedReport, VerifyReport};
-
-use super::Controller;
 
 /// How long dual-write may take to settle what is in flight, before a comparison gives up.
 const SETTLE_MAX: Duration = Duration::from_secs(60);

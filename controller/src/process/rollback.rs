@@ -172,11 +172,11 @@ async fn with_a_controller(
 #[cfg(test)]
 mod on_the_fake_zookeeper {
     use std::collections::BTreeMap;
+    use std::path::Path;
 
     use kafka_config::Properties;
     use metadata_core::id::NodeId;
     use metadata_core::metadata_version::MetadataVersion;
-    use std::path::Path;
     use store_kraft::PeerOptions;
     use store_zk::backup::Backup;
     use store_zk::client::config::ZkSettings;

@@ -1,33 +1,30 @@
 //! Gathers the status of a running controller.
 
-use crate::failure::{Action, Remedy};
-use crate::hand_over::HandedOver;
-use crate::quorum::describe_seal;
-use crate::report::health::{HealthReport, IN_DOUBT, ServiceFacts};
-use crate::report::served::ServedReport;
-use crate::settings::odd_controllers;
-use broker_registry::Readiness;
-use migration::{Authority, Reasons};
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
-use store_kraft::QuorumSeal;
 
+use broker_registry::Readiness;
 use metadata_core::id::TimestampMs;
 use metadata_core::leadership::Fence;
 use metadata_core::record::ZkMigrationState;
 use migration::gate::GateStatus;
-use migration::{State, Status};
+use migration::{Authority, Reasons, State, Status};
+use store_kraft::QuorumSeal;
 use store_zk::project::Projector;
 use tokio::time::Instant;
 
+use super::Controller;
 use crate::compare::context;
-use crate::quorum::{QuorumReport, why_nobody_leads};
+use crate::failure::{Action, Remedy};
+use crate::hand_over::HandedOver;
+use crate::quorum::{QuorumReport, describe_seal, why_nobody_leads};
+use crate::report::health::{HealthReport, IN_DOUBT, ServiceFacts};
 use crate::report::modes::BrokerModes;
+use crate::report::served::ServedReport;
 use crate::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, GateReport, StatusReport, SyncedReport, UnreadyReport,
 };
-
-use super::Controller;
+use crate::settings::odd_controllers;
 use crate::takeover::Standing;
 
 impl Controller {

@@ -1,11 +1,11 @@
 //! The parts of the tests with Kafka, and their results.
 
 use std::path::PathBuf;
-use zk2kraft::wording::FailureText as _;
 
 use clap::ValueEnum;
 use controller::failure::{Failure, Fields};
 use serde::Serialize;
+use zk2kraft::wording::FailureText as _;
 
 use super::faults::FAULTS;
 use super::hostile::ATTACKS;

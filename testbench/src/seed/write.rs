@@ -306,10 +306,10 @@ mod on_the_fake {
     use controller::failure::Exit;
     use store_zk::client::ZkConnector;
     use store_zk::fake::{FakeZooKeeper, Fault};
+    use zk2kraft::wording::FailureText as _;
 
     use super::super::SeedOptions;
     use super::*;
-    use zk2kraft::wording::FailureText as _;
 
     fn blueprint() -> Blueprint {
         Blueprint::new(SeedOptions { topics: 40, ..SeedOptions::default() }).unwrap()

@@ -102,12 +102,12 @@ mod tests {
 
     use controller::failure::Exit;
     use serde_json::Value;
+    use zk2kraft::wording::FailureText as _;
 
     use super::*;
     use crate::bench::append::report::tests::a_report as an_append;
     use crate::bench::failover::report::tests::a_report as a_failover;
     use crate::bench::settings::report::tests::a_report as a_settings;
-    use zk2kraft::wording::FailureText as _;
 
     /// The names of all fields of an object, including nested ones.
     fn names(value: &Value, found: &mut BTreeSet<String>) {

@@ -481,9 +481,9 @@ fn read(file: &Path) -> Result<String, Failure> {
 #[cfg(test)]
 mod tests {
     use clap::Parser as _;
+    use zk2kraft::wording::FailureText as _;
 
     use super::*;
-    use zk2kraft::wording::FailureText as _;
 
     #[derive(clap::Parser)]
     struct Command {

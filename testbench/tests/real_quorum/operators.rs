@@ -1,10 +1,10 @@
 //! What operators do with a quorum: mismatched flags, adding and removing voters.
 
-use metadata_core::record::ZkMigrationState;
 use std::time::Duration;
 
 use controller::RollbackOrder;
 use metadata_core::id::NodeId;
+use metadata_core::record::ZkMigrationState;
 
 use super::trio::{IDS, PATIENCE, Trio};
 

@@ -1,6 +1,5 @@
 //! Prints to stdout and stderr.
 
-use crate::wording::FailureText as _;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::sync::LazyLock;
@@ -12,6 +11,7 @@ use metadata_core::foreign_text::Printable;
 
 use super::progress::Progress;
 use super::{VerbResult, log};
+use crate::wording::FailureText as _;
 
 /// All progress bars of the process, so that other lines can be written beside them.
 static BARS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);

@@ -1,6 +1,5 @@
 //! The status of a migration by Kafka's own controllers, for people and for programs.
 
-use crate::wording::counted;
 use controller::failure::Failure;
 use serde::Serialize;
 
@@ -8,6 +7,7 @@ use super::directory::KafkaDir;
 use super::look::look;
 use super::standing::{BrokerMode, Standing, judge};
 use crate::cli::ZooKeeper;
+use crate::wording::counted;
 
 /// The status of a migration by Kafka's own controllers.
 #[derive(Debug, Clone, PartialEq, Serialize)]

@@ -1,6 +1,5 @@
 //! Finds the controller that leads, on this machine or on others, and asks it.
 
-use crate::wording::FailureText as _;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -20,6 +19,7 @@ use tokio::time::timeout;
 use super::{ANSWER_WITHIN, leader_dir};
 use crate::machine::is_plain;
 use crate::setup::MigrationFile;
+use crate::wording::FailureText as _;
 
 /// How long a machine may take to answer: a login with ssh can be slow.
 const REACHED_WITHIN: Duration = Duration::from_secs(30);

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use controller::StatusReport;
+use metadata_core::id::NodeId;
 
 use crate::wording::name_state;
-use metadata_core::id::NodeId;
 
 /// The state of a controller.
 #[derive(Debug, Clone)]

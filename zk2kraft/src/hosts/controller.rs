@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use crate::wording::failure_of_object;
 use checks::{MachineFacts, MachineFault};
 use controller::control::Request;
 use controller::failure::Failure;
@@ -25,6 +24,7 @@ use crate::fleet::Place;
 use crate::machine::{Machine, Script, ScriptOutput, encode};
 use crate::restart::judge_storage_tool;
 use crate::setup::{FILE_NAME, MigrationFile, Placeholders, Port};
+use crate::wording::failure_of_object;
 
 const FUNCTIONS: &str = include_str!("controller.sh");
 const UNITS: &str = "/etc/systemd/system";

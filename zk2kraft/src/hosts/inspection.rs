@@ -1,6 +1,5 @@
 //! Turns what `inspect_machine`, `run_kafka_tool` and `try_ports` report into facts.
 
-use crate::wording::FailureText as _;
 use std::time::SystemTime;
 
 use checks::{MachineFacts, MachineFault};
@@ -11,6 +10,7 @@ use metadata_core::shell_command;
 
 use crate::machine::{ScriptOutput, encode};
 use crate::restart::judge_storage_tool;
+use crate::wording::FailureText as _;
 
 /// Has the release read a configuration, as this user.
 pub(super) fn ask_kafka(user: &ShellCommand, config: &Properties) -> ShellCommand {

@@ -1,10 +1,10 @@
 //! The stage `brokers`.
 
-use crate::wording::counted;
 use controller::failure::Failure;
 
 use super::Migration;
 use crate::roll::{BrokerAccess, Roll, RollOrder};
+use crate::wording::counted;
 
 impl Migration<'_> {
     fn roll(&self, order: RollOrder) -> Roll<'_> {

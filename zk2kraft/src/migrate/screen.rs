@@ -1,12 +1,12 @@
 //! The screen that `status` and `migrate` show. Pure.
 
-use crate::wording::labelled_lines;
 use controller::StatusReport;
 use controller::roll::RollReport;
 
 use super::survey::{Stage, Survey, SurveyedMachine};
 use crate::hosts::DataDirState;
 use crate::setup::MigrationFile;
+use crate::wording::labelled_lines;
 
 const BAR_WIDTH: usize = 20;
 

@@ -1,6 +1,5 @@
 //! What the controllers' machines show, and the stage that follows from it.
 
-use crate::wording::FailureText as _;
 use clap::ValueEnum;
 use controller::StatusReport;
 use controller::failure::Failure;
@@ -10,6 +9,7 @@ use metadata_core::record::ZkMigrationState;
 use serde::Serialize;
 
 use crate::hosts::{ControllerHost, ControllerState, DataDirState};
+use crate::wording::FailureText as _;
 
 /// A stage of a migration, in their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]

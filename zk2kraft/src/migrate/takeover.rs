@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::wording::counted;
 use chrono::Utc;
 use controller::GoOrder;
 use controller::control::Request;
@@ -12,6 +11,7 @@ use super::Migration;
 use crate::backup;
 use crate::fleet::describe_warnings;
 use crate::preflight::{CheckArgs, Verdict};
+use crate::wording::counted;
 
 impl Migration<'_> {
     /// Applies every rule to the cluster and its machines.

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::wording::counted;
 use controller::control::Request;
 use controller::failure::Failure;
 use controller::roll::{RollQuestion, RollReport};
@@ -20,7 +19,7 @@ use crate::fleet::Controllers;
 use crate::hosts::{BrokerHost, DataDirState};
 use crate::machine::AT_ONCE;
 use crate::roll::Waits;
-use crate::wording::describe_rollback;
+use crate::wording::{counted, describe_rollback};
 
 /// How to go back.
 pub(crate) struct WayBack {

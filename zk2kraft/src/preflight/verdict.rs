@@ -1,10 +1,10 @@
 //! The findings in words.
 
-use crate::wording::counted;
 use checks::{BrokerFacts, Group, Severity, grouped};
 use controller::failure::Failure;
 
 use super::Examination;
+use crate::wording::counted;
 
 /// How many groups are shown for a code; `--json` has all findings.
 const SHOWN_MAX: usize = 10;

@@ -1,7 +1,6 @@
 //! The report as a page that needs nothing else: it runs no script, and fetches nothing. Marks have a shape and a word
 //! besides their colour. For a cluster of any size it fits on two sheets of paper, because each thing is said once.
 
-use crate::wording::counted;
 use checks::{Finding, Group, Severity, Subject, grouped, named};
 use chrono::DateTime;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -14,6 +13,7 @@ use super::{MigrationAccount, Report, Stage};
 use crate::digest::FamilyDigest;
 use crate::plan::{RETURN_BROKERS, ROLLBACK};
 use crate::rehearse::{ActReport, RehearsalReport};
+use crate::wording::counted;
 
 const STYLE: &str = include_str!("style.css");
 

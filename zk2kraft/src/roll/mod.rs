@@ -10,14 +10,12 @@ mod pace;
 mod step;
 mod waits;
 
-use crate::wording::FailureText as _;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
 
-use crate::wording::counted;
 use checks::{Facts, Severity, Stage, check};
 use chrono::Local;
 use controller::audit::operator;
@@ -44,7 +42,7 @@ use crate::restart::checks::not_started;
 use crate::restart::disks::Disks;
 use crate::restart::prepare::{Checks, Prepared, prepare};
 use crate::setup::{MigrationFile, Port};
-use crate::wording::format_duration;
+use crate::wording::{FailureText as _, counted, format_duration};
 
 /// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
 /// controller may have to go through many partitions for each.

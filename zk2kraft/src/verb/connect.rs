@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use controller::control;
 use controller::failure::Failure;
 use tokio::io::{AsyncWriteExt as _, copy, stdin, stdout};
-
 use tokio::net::UnixStream;
 
 use crate::cli::{Outcome, VerbResult};

@@ -5,16 +5,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::wording::counted;
 use checks::{Facts, Procedure, Stage, check};
 use clap::ValueEnum;
-use controller::MonitoringServer;
 use controller::control::{ControlServer, Request, ask};
 use controller::failure::{Failure, blocking, refuse};
 use controller::hand_over::{HandedOver, KAFKA_PROPERTIES};
 use controller::{
-    Controller, ControllerOptions, DataDir, Interceptor, LogOnDisk, Seal, StatusReport, describe_controller,
-    look_if_reachable, peak_resident_bytes, set_aside,
+    Controller, ControllerOptions, DataDir, Interceptor, LogOnDisk, MonitoringServer, Seal, StatusReport,
+    describe_controller, look_if_reachable, peak_resident_bytes, set_aside,
 };
 use kafka_config::controller_config::{ControllerConfig, keys};
 use metadata_core::metadata_version::MetadataVersion;
@@ -24,7 +22,7 @@ use tokio::time::timeout;
 
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, raise_open_files_limit, unusable_file};
 use crate::follow::{Followed, Until, follow, manifest};
-use crate::wording::{describe_completeness, name_state};
+use crate::wording::{counted, describe_completeness, name_state};
 
 /// How long a controller that can run without ZooKeeper waits for it at startup. Kept short, because the other
 /// controllers may need this one.

@@ -1,11 +1,11 @@
 //! `zk2kraft step go`: takes over brokers that run without migration settings.
 
-use crate::wording::counted;
 use controller::control::Request;
 use controller::{GoOrder, GoReport};
 
 use crate::cli::{Outcome, Shell, VerbResult};
 use crate::fleet::{ControllersArgs, describe_warnings};
+use crate::wording::counted;
 
 #[derive(clap::Args)]
 pub struct Args {

@@ -3,21 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::wording::counted;
 use checks::Facts;
 use controller::failure::Failure;
 use controller::{create_private_dir, describe_controllers, fresh_bytes, read_client_security};
 use kafka_config::controller_config::QuorumConfig;
-
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, unusable_file};
 use kafka_config::private_file::write_private;
 
+use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, unusable_file};
 use crate::hosts::{controller_unit, find_start_script};
 use crate::machine::Machine;
 use crate::preflight::{Cluster, gather_from_brokers, read_dynamic_configs};
 use crate::setup::{
     BrokerMachine, Brokers, Commands, Controllers, Draft, FILE_NAME, FIRST_PORT, MigrationFile, MigrationFolder, Setup,
 };
+use crate::wording::counted;
 
 /// The first of the controllers' ports if one shares its machine with a broker, which may have 9092.
 const FIRST_PORT_BESIDE_BROKER: u16 = 19090;

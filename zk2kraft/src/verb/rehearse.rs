@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use crate::wording::counted;
 use checks::{Severity, check};
 use controller::failure::{Failure, refuse};
 use kafka_config::private_file::PrivateFile;
@@ -12,6 +11,7 @@ use crate::backup;
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs, fields_of};
 use crate::preflight::{WayArgs, gather_without_metadata, mention_unasked_brokers};
 use crate::rehearse::{Stage, rehearse};
+use crate::wording::counted;
 
 #[derive(clap::Args)]
 pub struct Args {

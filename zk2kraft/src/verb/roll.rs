@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::wording::counted;
 use controller::failure::Failure;
 use controller::roll::RollQuestion;
 
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, fields_of};
 use crate::fleet::ControllersArgs;
 use crate::roll::{BrokerAccess, Roll, RollOrder};
+use crate::wording::counted;
 
 #[derive(clap::Args)]
 pub struct Args {

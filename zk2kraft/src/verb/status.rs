@@ -3,11 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use controller::NOT_RUNNING;
 use controller::control::Request;
 use controller::failure::{Failure, blocking};
 use controller::hand_over::HandedOver;
-use controller::{BrokerModes, DataDir, LogOnDisk, StatusReport, is_torn_end, sealed, who_holds};
+use controller::{BrokerModes, DataDir, LogOnDisk, NOT_RUNNING, StatusReport, is_torn_end, sealed, who_holds};
 use metadata_core::id::TimestampMs;
 use metadata_core::record::ZkMigrationState;
 use migration::State;

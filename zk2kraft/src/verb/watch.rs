@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::wording::labelled_lines;
 use clap::ValueEnum;
 use controller::failure::{Failure, Fields};
 use controller::{Seal, StatusReport};
@@ -15,7 +14,7 @@ use super::status::{Args, of_one};
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper};
 use crate::companion::{CompanionReport, Stage};
 use crate::fleet::{ControllersArgs, members_in};
-use crate::wording::name_state;
+use crate::wording::{labelled_lines, name_state};
 
 /// The pause between two looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

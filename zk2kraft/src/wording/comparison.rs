@@ -1,7 +1,8 @@
 //! A copy, and a comparison of ZooKeeper with the log.
 
-use crate::wording::counted;
 use controller::{CopyReport, FamilyReport, VerifyReport};
+
+use crate::wording::counted;
 
 /// What was copied, and how long that took.
 pub fn describe_copy(copy: &CopyReport) -> Vec<String> {

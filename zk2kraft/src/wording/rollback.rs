@@ -1,9 +1,10 @@
 //! A rollback.
 
-use crate::wording::ids;
 use controller::RollbackReport;
 use metadata_core::give_back::GiveBackStage;
 use metadata_core::shell_command;
+
+use crate::wording::ids;
 
 /// What a rollback will do or has done, and what is left to the operator.
 pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {

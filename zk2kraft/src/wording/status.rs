@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
-use super::labelled_lines;
-use crate::wording::{counted, ids};
-use controller::NOT_RUNNING;
 use controller::{
-    BrokerModes, HeldBackReport, IgnoredRequestReport, QuorumReport, SILENT_MS, ServedReport, StatusReport,
+    BrokerModes, HeldBackReport, IgnoredRequestReport, NOT_RUNNING, QuorumReport, SILENT_MS, ServedReport, StatusReport,
 };
 use migration::State;
 
-use super::describe_remedy;
 use super::duration::{format_duration, format_millis};
+use super::{describe_remedy, labelled_lines};
+use crate::wording::{counted, ids};
 
 /// Everything in the status of one controller. `now_ms` counts from 1970.
 pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
@@ -206,7 +204,6 @@ mod tests {
     use std::collections::BTreeMap;
 
     use controller::{BrokerReport, ClaimReport, ControllerReport, GateReport, MemberReport, UnreadyReport};
-
     use metadata_core::record::ZkMigrationState;
 
     use super::*;

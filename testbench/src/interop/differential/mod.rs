@@ -17,11 +17,11 @@ mod one_sided;
 mod ours;
 
 use std::collections::BTreeMap;
-use zk2kraft::wording::FailureText as _;
 
 use controller::failure::Failure;
 use serde::Serialize;
 use serde_json::{Value, json};
+use zk2kraft::wording::FailureText as _;
 
 use self::compare::{Difference, compare};
 use self::content::{Content, Seeded};

@@ -24,10 +24,12 @@ mod tour;
 mod workload;
 
 use std::time::{Duration, Instant};
-use zk2kraft::wording::FailureText as _;
 
+use controller::failure::Failure;
+use controller::fresh_bytes;
 use serde::Serialize;
 use store_zk::client::config::{Credentials, Secret};
+use zk2kraft::wording::FailureText as _;
 
 use self::changes::{Changed, Changes};
 pub use self::controllers::Whose;
@@ -37,11 +39,8 @@ pub use self::phase::Phase;
 use self::report::{PhaseReport, Report};
 use self::roll::{governed_by_a_broker, present, restart};
 use self::settings::Settings;
-pub use self::tour::{MessagesSeen, Tour, tour};
-use controller::failure::Failure;
-use controller::fresh_bytes;
-
 use self::tools::{KafkaTools, session_ended};
+pub use self::tour::{MessagesSeen, Tour, tour};
 use self::workload::{Plan, Topic, Workload};
 use super::broker_mode::{in_kraft_mode, in_migration_mode};
 use super::controllers_login::ControllersLogin;

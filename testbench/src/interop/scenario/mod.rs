@@ -89,10 +89,11 @@ impl Catalog {
 
 #[cfg(test)]
 mod tests {
+    use zk2kraft::wording::FailureText as _;
+
     use super::*;
     use crate::interop::faults::FAULTS;
     use crate::interop::hostile::ATTACKS;
-    use zk2kraft::wording::FailureText as _;
 
     fn options(names: &[&str]) -> ScenarioOptions {
         ScenarioOptions { names: names.iter().map(|&name| name.to_owned()).collect(), program: None }
