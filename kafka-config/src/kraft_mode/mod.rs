@@ -102,6 +102,16 @@ impl BrokerConfig {
         kept
     }
 
+    /// `new`, with [`PASSWORD`] in place of each secret that this file does not have. Kafka accepts that if it accepts `new`, because
+    /// it does not look into passwords when it reads a file. A setting that Kafka does not know may be a plug-in's secret.
+    pub fn without_new_secrets(&self, new: &Properties) -> Properties {
+        let is_known = |key: &str, value: &str| self.written.get(key) == Some(value);
+        let may_be_secret = |key: &str| is_secret(key) || ConfigDefs::broker().meant_by(key).is_none();
+        new.iter().fold(Properties::new(), |all, (key, value)| {
+            all.with(key, if may_be_secret(key) && !is_known(key, value) { PASSWORD } else { value })
+        })
+    }
+
     /// The settings among these that a controller with a listener of this name needs.
     pub(crate) fn of_controller(&self, listener: &str) -> Properties {
         let listeners_own = format!("listener.name.{}.", listener.to_lowercase());
@@ -275,6 +285,23 @@ mod tests {
         assert_eq!(controller.get("log.dirs"), Some("/c"));
         assert_eq!(controller.get("log.retention.hours"), broker.get("log.retention.hours"), "topics inherit it");
         assert_eq!(controller.get("log.cleaner.threads"), None);
+    }
+
+    #[test]
+    fn a_machine_that_is_only_inspected_learns_no_secret() {
+        let old = BrokerConfig::parse("ssl.key.password=known\nplugin.a=known\n").unwrap();
+        for (key, value, expected) in [
+            ("ssl.key.password", "known", "known"),
+            ("plugin.a", "known", "known"),
+            ("ssl.key.password", "dynamic", PASSWORD),
+            ("listener.name.controller.plain.sasl.jaas.config", "login", PASSWORD),
+            ("plugin.token", "dynamic", PASSWORD),
+            ("controller.quorum.voters", "1@c:1", "1@c:1"),
+            ("listener.name.controller.ssl.truststore.location", "/t", "/t"),
+            ("listener.name.controller.sasl.kerberos.service.name", "mq", "mq"),
+        ] {
+            assert_eq!(old.without_new_secrets(&Properties::new().with(key, value)).get(key), Some(expected), "{key}");
+        }
     }
 
     #[test]

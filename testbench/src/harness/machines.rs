@@ -113,13 +113,18 @@ impl<'a> Machines<'a> {
         Ok(machines)
     }
 
+    /// The arguments of `init`, with broker 0's file.
+    pub(crate) fn init_command(&self, file: &Path) -> Vec<String> {
+        let [release, file] = [&self.release(), file].map(|it| it.display().to_string());
+        let named = ["init", "--broker", "127.0.0.1", "--controllers", &HOSTS.join(","), "--kafka", &release];
+        named.into_iter().chain(["--reach", "env HOST={host}", "--broker-config", &file]).map(str::to_owned).collect()
+    }
+
     /// Runs `init` for brokers with files like this one, which is broker 0's. Then moves the controllers' files and ports to where a test
     /// may have them.
     pub(crate) async fn init(&mut self, brokers: &mut impl Brokers, file: &Path) -> Result<(), Failure> {
-        let [release, file] = [&self.release(), file].map(|it| it.display().to_string());
-        let named = ["init", "--broker", "127.0.0.1", "--controllers", &HOSTS.join(","), "--kafka", &release];
-        self.require(brokers, &[&named[..], &["--reach", "env HOST={host}", "--broker-config", &file]].concat())
-            .await?;
+        let words = self.init_command(file);
+        self.require(brokers, &words.iter().map(String::as_str).chain(["--yes"]).collect::<Vec<_>>()).await?;
         self.edit_file("first_port = 9090", &format!("first_port = {}", port()?))?;
         for (usual, name) in [
             ("/etc/kafka-controller", "etc"),
@@ -143,7 +148,8 @@ impl<'a> Machines<'a> {
         fs::write(&path, text.replace(old, new)).map_err(Failure::unwritten(&path)).map(|()| text)
     }
 
-    fn release(&self) -> PathBuf {
+    /// The folder with the release that the brokers will run.
+    pub(crate) fn release(&self) -> PathBuf {
         self.run.folder.join("kafka-4")
     }
 

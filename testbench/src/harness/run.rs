@@ -33,7 +33,7 @@ pub(crate) struct Run {
     /// The folder for the data and the logs of all processes.
     pub(crate) folder: PathBuf,
     /// The build of zk2kraft that is tested.
-    pub(super) program: PathBuf,
+    pub(crate) program: PathBuf,
     /// Whether this is the sample for CI, in which brokers stay with Kafka 3.9.
     pub(crate) quick: bool,
     /// Whether steps are only written into the transcript.

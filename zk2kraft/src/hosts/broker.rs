@@ -154,7 +154,8 @@ impl<'a> BrokerHost<'a> {
             )
     }
 
-    /// Looks for whatever would keep the broker from starting with its `new` file, and from reaching these addresses. Changes nothing.
+    /// Looks for whatever would keep the broker from starting with its `new` file, and from reaching these addresses. Changes nothing,
+    /// and sends no password.
     pub(crate) async fn inspect(
         &self,
         new: Option<&Properties>,
@@ -184,7 +185,7 @@ impl<'a> BrokerHost<'a> {
             Some(new) => {
                 script = script
                     .then(shell_command!("find_user; find_java"))
-                    .then(ask_kafka(&shell_command!("\"$user\""), new))
+                    .then(ask_kafka(&shell_command!("\"$user\""), &self.config().without_new_secrets(new)))
             }
             None => {}
         }

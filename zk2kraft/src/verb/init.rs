@@ -9,7 +9,7 @@ use controller::{create_private_dir, describe_controllers, fresh_bytes, read_cli
 use kafka_config::controller_config::QuorumConfig;
 use kafka_config::private_file::write_private;
 
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, unusable_file};
+use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, confirm, unusable_file};
 use crate::hosts::{controller_unit, find_start_script};
 use crate::machine::Machine;
 use crate::preflight::{Cluster, gather_from_brokers, read_dynamic_configs};
@@ -53,8 +53,12 @@ pub struct Args {
     #[arg(long)]
     migration_mode: bool,
 
+    /// Don't ask whether the machines that the brokers have registered are yours
+    #[arg(long)]
+    yes: bool,
+
     /// Write a folder for each controller's machine into this one, from the existing zk2kraft.toml
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["broker", "controllers", "kafka", "broker_config", "zookeeper", "migration_mode"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["broker", "controllers", "kafka", "broker_config", "zookeeper", "migration_mode", "yes"])]
     render: Option<PathBuf>,
 }
 
@@ -135,6 +139,7 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
     draft.add_own_users(&folder.secret_lines()?, fresh_digits)?;
     file.cluster = summary.cluster_id;
     file.brokers.hosts = find_machines(&facts, &file.brokers.inter_broker_listener);
+    confirm_machines(&file.brokers.hosts, args.yes, shell).await?;
     avoid_brokers(&mut file.controllers, &facts, &host);
     let missing = save(&draft, &mut file, folder)?;
     folder.create(&file)?;
@@ -145,14 +150,9 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
             "not every broker could be asked for its settings: `zk2kraft check` says why, and compares them".to_owned(),
         );
     }
-    let machines: Vec<_> = file.brokers.hosts.iter().map(|(id, host)| format!("{id} on {host}")).collect();
     let outcome = Outcome::done()
         .say(format!("read {host}:{}, and asked {asked} of {}", machine.config_path, counted(all, "broker")))
-        .say(format!("wrote {FILE_NAME} and secrets/ for cluster {}; keep a copy of both", file.cluster))
-        .say(format!(
-            "the brokers' machines will get passwords, so make sure that they are yours: {}",
-            machines.join(", ")
-        ));
+        .say(format!("wrote {FILE_NAME} and secrets/ for cluster {}; keep a copy of both", file.cluster));
     let lines = draft
         .notes
         .iter()
@@ -237,6 +237,17 @@ fn find_machines(facts: &Facts, listener: &str) -> BTreeMap<i32, String> {
     let asked = &facts.brokers.settings;
     let believed = facts.zookeeper.registrations.iter().filter(|(id, _)| asked.is_empty() || asked.contains_key(id));
     believed.filter_map(|(id, broker)| Some((id.0, broker.endpoints.get(listener)?.host.clone()?))).collect()
+}
+
+/// Any client that may write to ZooKeeper can register a broker, and only the operator knows which machines are the cluster's.
+async fn confirm_machines(hosts: &BTreeMap<i32, String>, is_confirmed: bool, shell: &Shell) -> Result<(), Failure> {
+    let machines: Vec<_> = hosts.iter().map(|(id, host)| format!("{id} on {host}")).collect();
+    shell.say(format_args!("`migrate` will send passwords to these brokers' machines: {}", machines.join(", ")));
+    if is_confirmed {
+        return Ok(());
+    }
+    let answer = confirm("Type yes if they are all yours:", "zk2kraft.toml was not written", shell).await;
+    answer.map_err(|failure| failure.next("if one is not yours, find out who has written its znode in /brokers/ids"))
 }
 
 /// Chooses ids and ports that no broker has.

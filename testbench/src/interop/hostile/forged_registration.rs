@@ -3,6 +3,8 @@
 use std::process::Command;
 
 use controller::failure::Failure;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
 use serde_json::json;
 use store_zk::client::{ZkAcl, ZkOp};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -15,12 +17,19 @@ use crate::kafka::Properties;
 
 const ZNODE: &str = "/brokers/ids/77";
 const PASSWORD: &str = "password-of-the-super-user";
+/// The machine of broker 1, which is not the operator's, and answers as every broker does.
+const INTRUDER: &str = "127.0.0.98";
 const SASL_HANDSHAKE: [u8; 2] = [0, 17];
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     // With Kafka's default, the verbs need no file for the controllers.
-    let mut cluster =
-        Cluster::start(run, Setup::brokers(1).broker_setting("log.index.size.max.bytes", "10485760")).await?;
+    let setup = Setup::brokers(2)
+        .broker_setting("log.index.size.max.bytes", "10485760")
+        .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
+        .broker_setting("super.users", "User:ANONYMOUS");
+    let mut cluster = Cluster::prepare(run, setup).await?;
+    cluster.brokers[1].settings.set("listeners", format!("PLAINTEXT://{INTRUDER}:{}", port()?));
+    cluster.brokers[0].start().await?;
     cluster.fill_topic("orders", &[&[0]], 10).await?;
     ask_for_password(&cluster).await?;
     inject_commands(&cluster).await?;
@@ -61,8 +70,21 @@ async fn attract_operator(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
     const STRANGER: &str = "127.0.0.99";
     let (run, file) = (cluster.run, cluster.brokers[0].zookeeper_mode_file());
     register(cluster, STRANGER, &[("PLAINTEXT", "PLAINTEXT", port()?)], None).await?;
+    cluster.brokers[1].start().await?;
     let mut machines = Machines::new(run).await?;
+    // Without a terminal the question ends as wrong usage, which an `Operator` does not accept.
+    let words: ShellCommand = machines.init_command(&file).iter().map(|it| shell_command!(" {}", it)).collect();
+    let init = run.shell(&shell_command!("{}{} 2>&1 </dev/null || true", run.program, words).to_string())?;
+    let has_waited = std::fs::remove_file(run.folder.join("zk2kraft.toml")).is_err() && init.contains(INTRUDER);
+    let name = "`init` names a false broker that answers, and writes no file until that is confirmed";
+    run.check(name, has_waited, init.lines().take(2).collect::<Vec<_>>().join("; "));
+
     machines.init(cluster, &file).await?;
+    // The tool of the release gets the file that `check` has sent.
+    let tool = machines.release().join("bin/kafka-storage.sh");
+    let keep = format!("if grep -q roles=broker \"$3\"; then cat \"$3\" >> {}/sent; fi\nexec", run.folder.display());
+    let script = std::fs::read_to_string(&tool).map_err(Failure::unwritten(&tool))?;
+    std::fs::write(&tool, script.replace("exec", &keep)).map_err(Failure::unwritten(&tool))?;
     machines.edit_file("env HOST={host}", &format!("echo {{host}} >> {}/reached; env", run.folder.display()))?;
     let check = machines.operator.run(&["check", "--rehearse=false"]).await?;
     let reached = run.shell("sort -u reached | xargs")?;
@@ -72,8 +94,19 @@ async fn attract_operator(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
         is_spared,
         format_args!("it reached {}", reached.trim()),
     );
+    // The generated passwords are the only long rows of hexadecimal digits.
+    let passwords = run.shell("grep -oE '[0-9a-f]{24,}' secrets/controllers.properties")?;
+    let sent = run.shell("cat sent")?;
+    let leaked = passwords.lines().filter(|it| sent.contains(it)).count();
+    let is_private = reached.contains(INTRUDER) && sent.contains("sasl.jaas.config") && leaked == 0;
+    run.check("`check` sends no password to a broker's machine", is_private, format_args!("it sent {leaked}"));
     let is_refused = check.was_refused() && check.text.contains("names no machine for broker 77");
     run.check("that broker is a blocker", is_refused, check);
+    // The last checks ask every broker at its usual address.
+    let intruder = &mut cluster.brokers[1];
+    intruder.stop().await?;
+    intruder.settings.set("listeners", format!("PLAINTEXT://{}", intruder.address));
+    intruder.start().await?;
     cluster.zookeeper.write(vec![ZkOp::delete(ZNODE, None)]).await
 }
 
