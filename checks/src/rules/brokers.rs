@@ -30,20 +30,34 @@ pub(super) fn other_registered_protocols(Facts { controllers, brokers, .. }: &Fa
     found
 }
 
-pub(super) fn unknown_settings(Facts { brokers, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn unknown_settings(Facts { brokers, controllers, machines, .. }: &Facts) -> Vec<Finding> {
     let remedy =
         "allow their user DescribeConfigs on the cluster with kafka-acls.sh, or name it in the brokers' super.users";
     let denied = brokers.denied.iter().map(|(id, words)| {
         Finding::new(Code::DescribeDenied, *id, format!("it refuses DescribeConfigs: {words}"), remedy)
     });
-    let silent = brokers.not_asked.iter().filter(|(id, _)| brokers.file_of(**id).is_none()).map(|(id, why)| {
-        let cause = format!("its settings are unknown, so they can't be compared with the controllers' ({why})");
-        let remedy = format!(
-            "the controllers must be able to ask it: check {} and {}* in their file, and the firewalls",
-            keys::INTER_BROKER_LISTENER,
-            keys::CLIENT_PREFIX
-        );
-        Finding::new(Code::BrokerNotAsked, *id, cause, remedy)
+    // With the machines, the controllers' real login was used, so it is no excuse that a broker's file is known. If some brokers
+    // answer, the others may only be slow, or hidden from the operator's machine.
+    let was_login_tried = !machines.is_empty() && controllers.missing_files.is_empty();
+    let are_all_silent = brokers.not_asked.len() == brokers.running.len();
+    let silent = brokers.not_asked.iter().filter_map(|(id, why)| match (was_login_tried, brokers.file_of(*id)) {
+        (true, _) => Some(Finding::new(
+            if are_all_silent { Code::BrokersSilent } else { Code::BrokerNotAsked },
+            *id,
+            format!("it can't be asked as the controllers will ask it ({why})"),
+            "check zk2kraft.client.* in secrets/controllers.properties and zk2kraft.toml, and that this machine reaches the brokers",
+        )),
+        (false, Some(_)) => None,
+        (false, None) => Some(Finding::new(
+            Code::BrokerNotAsked,
+            *id,
+            format!("its settings are unknown, so they can't be compared with the controllers' ({why})"),
+            format!(
+                "the controllers must be able to ask it: check {} and {}* in their file, and the firewalls",
+                keys::INTER_BROKER_LISTENER,
+                keys::CLIENT_PREFIX
+            ),
+        )),
     });
     denied.chain(silent).collect()
 }
@@ -167,6 +181,21 @@ mod tests {
             let remedy = incomplete_dynamic_maps(&facts).pop().map(|it| it.remedy);
             assert_eq!(remedy.is_some(), expected.is_some(), "{map}");
             assert!(remedy.iter().zip(expected).all(|(remedy, end)| remedy.ends_with(end)), "{remedy:?}");
+        }
+    }
+
+    #[test]
+    fn a_login_that_no_broker_accepts_is_a_blocker_whether_or_not_their_files_are_known() {
+        for are_files_known in [true, false] {
+            let mut facts = Facts { machines: vec![crate::MachineFacts::new("a", None)], ..Facts::default() };
+            facts.brokers.running = [1, 2].map(NodeId).into();
+            for (id, expected) in [(1, Code::BrokerNotAsked), (2, Code::BrokersSilent)] {
+                let config = kafka_config::BrokerConfig::parse(&format!("broker.id={id}")).unwrap();
+                facts.brokers.files.extend(are_files_known.then(|| crate::BrokerFile { name: "file".into(), config }));
+                facts.brokers.add_answer(NodeId(id), Err("wrong password".into()));
+                let found = unknown_settings(&facts);
+                assert!(found.iter().any(|it| it.code == expected && it.cause.contains("wrong password")), "{found:?}");
+            }
         }
     }
 }

@@ -77,21 +77,6 @@ pub(super) fn faults(facts: &Facts) -> Vec<Finding> {
     facts.machines.iter().flat_map(of_machine).collect()
 }
 
-/// With the machines the controllers' real login was used, so it is no excuse that a broker's file is known. If some brokers answer, the
-/// others may only be slow, or hidden from the operator's machine.
-pub(super) fn silent_brokers(Facts { brokers, controllers, machines, .. }: &Facts) -> Vec<Finding> {
-    let are_all_silent = brokers.not_asked.len() == brokers.running.len();
-    let code = if are_all_silent { Code::BrokersSilent } else { Code::BrokerNotAsked };
-    let remedy = "check zk2kraft.client.* in secrets/controllers.properties and zk2kraft.toml, and that this machine reaches the brokers";
-    let was_tried = !machines.is_empty() && controllers.missing_files.is_empty();
-    let silent = brokers.not_asked.iter().filter(|(id, _)| was_tried && brokers.file_of(**id).is_some());
-    silent
-        .map(|(id, why)| {
-            Finding::new(code, *id, format!("it can't be asked as the controllers will ask it ({why})"), remedy)
-        })
-        .collect()
-}
-
 pub(super) fn full_disks(facts: &Facts) -> Vec<Finding> {
     let full = facts.machines.iter().filter(|it| it.free_mib.is_some_and(|free| free < FREE_MIB_MIN));
     let cause = format!("less than {FREE_MIB_MIN} MiB are free where the metadata log will be");
@@ -126,26 +111,8 @@ pub(super) fn other_releases(facts: &Facts) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use kafka_config::BrokerConfig;
-    use metadata_core::id::NodeId;
-
     use super::*;
-    use crate::{BrokerFile, Stage, check, check_all};
-
-    #[test]
-    fn a_login_that_no_broker_accepts_is_a_blocker_although_their_files_are_known() {
-        let mut facts = Facts { machines: vec![MachineFacts::new("a", None)], ..Facts::default() };
-        facts.brokers.running = [1, 2].map(NodeId).into();
-        for (id, expected) in [(1, Code::BrokerNotAsked), (2, Code::BrokersSilent)] {
-            let config = BrokerConfig::parse(&format!("broker.id={id}")).unwrap();
-            facts.brokers.files.push(BrokerFile { name: "file".into(), config });
-            facts.brokers.add_answer(NodeId(id), Err("wrong password".into()));
-            assert!(
-                check_all(&facts).iter().any(|it| it.code == expected && it.cause.contains("wrong password")),
-                "{id}"
-            );
-        }
-    }
+    use crate::{Stage, check, check_all};
 
     #[test]
     fn what_stops_a_restart_is_named_before_and_a_sound_machine_has_no_finding() {

@@ -79,7 +79,6 @@ const RULES: &[(Rule, &[Stage])] = {
         (machines::faults, &[Restart]),
         (machines::full_disks, &[Restart]),
         (machines::other_releases, &[Restart]),
-        (machines::silent_brokers, &[]),
         (machines::skewed_clocks, &[]),
     ]
 };
