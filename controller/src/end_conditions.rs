@@ -1,20 +1,33 @@
 //! What must be so before the migration ends, beyond the guards of `migration::finalization`.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use metadata_core::image::MetadataImage;
 use migration::finalization::{FinalizationCheck, FinalizeOptions};
 use store_kraft::QuorumLog;
 
+use crate::failure::Remedy;
 use crate::roll::Restarts;
 use crate::settings::SettingsCheck;
 
 /// The controllers have the brokers' settings, and every restarted broker has shown that it still has its messages.
 pub(crate) struct EndConditions {
-    pub(crate) log: Arc<dyn QuorumLog>,
-    /// `None` if this controller serves no brokers.
-    pub(crate) brokers: Option<(Arc<SettingsCheck>, Arc<Restarts>)>,
+    log: Arc<dyn QuorumLog>,
+    brokers: Option<(Arc<SettingsCheck>, Arc<Restarts>)>,
+    remedies: Mutex<Vec<Remedy>>,
+}
+
+impl EndConditions {
+    /// `brokers` is `None` if this controller serves none.
+    pub(crate) fn new(log: Arc<dyn QuorumLog>, brokers: Option<(Arc<SettingsCheck>, Arc<Restarts>)>) -> Self {
+        Self { log, brokers, remedies: Mutex::default() }
+    }
+
+    /// The ways past the last objections. They are kept here because `migration` knows objections only as texts.
+    pub(crate) fn remedies(&self) -> Vec<Remedy> {
+        self.remedies.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
 }
 
 #[async_trait]
@@ -25,8 +38,12 @@ impl FinalizationCheck for EndConditions {
             return cannot_ask(&image).filter(|_| !despite_brokers).into_iter().collect();
         };
         let mut objections = settings.blockers(&*self.log, despite_brokers).await;
-        objections
-            .extend(restarts.compare_end_offsets(&image).await.check(despite_brokers).err().map(|it| it.to_string()));
+        let mut remedies = Vec::from_iter(settings.remedy_for_silence(&image).filter(|_| !despite_brokers));
+        if let Err(loss) = restarts.compare_end_offsets(&image).await.check(despite_brokers) {
+            objections.push(loss.to_string());
+            remedies.extend_from_slice(loss.remedies());
+        }
+        *self.remedies.lock().unwrap_or_else(PoisonError::into_inner) = remedies;
         objections
     }
 }

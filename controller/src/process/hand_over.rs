@@ -95,7 +95,9 @@ impl Controller {
             let failure = failure.whys(blockers).next("fix these problems, then run the same command again");
             let unfinished = (image.zk_migration_state() != ZkMigrationState::PostMigration)
                 .then(|| Remedy::by(Action::Finalize, "finalize the migration first"));
-            let remedies = unfinished.into_iter().chain(self.remedy_for_silence(despite_brokers));
+            let settings = self.settings_check.as_ref().filter(|_| !despite_brokers);
+            let remedies =
+                unfinished.into_iter().chain(settings.and_then(|it| it.remedy_for_silence(&self.log.image())));
             return Err(remedies.fold(failure, Failure::next).field("notes", notes));
         }
         let report = |end: i64, complete: BTreeSet<NodeId>, left_behind: BTreeSet<NodeId>| HandOverReport {

@@ -37,6 +37,7 @@ pub use self::takeover::GoReport;
 use crate::changes::Rules;
 use crate::compare::estimate;
 use crate::directory::data_dir::{DataDir, who_holds};
+use crate::end_conditions::EndConditions;
 use crate::failure::{Action, Failure, blocking};
 use crate::hand_over::{HandedOver, Successor};
 use crate::monitoring::Scrapers;
@@ -110,6 +111,7 @@ pub struct Controller {
     takeover: Option<Arc<watch::Sender<Option<Verdict>>>>,
     /// How brokers were before their restart; `None` if this controller serves none.
     restarts: Option<Arc<Restarts>>,
+    end_conditions: Arc<EndConditions>,
     /// Compares this controller's settings with the brokers'; `None` if it serves none.
     settings_check: Option<Arc<SettingsCheck>>,
     /// Which brokers operators are about to restart.

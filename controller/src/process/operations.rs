@@ -17,7 +17,7 @@ use crate::change::Change;
 use crate::changes::{self};
 use crate::compare::{Compared, Showing, compare};
 use crate::control::{ChangesMade, Reporter};
-use crate::failure::{Action, Failure, Remedy};
+use crate::failure::{Action, Failure};
 use crate::quorum::{QuorumReport, lead, members_unchanged};
 use crate::report::modes::BrokerModes;
 use crate::report::refusal::reasons_of;
@@ -154,20 +154,9 @@ impl Controller {
                     .whys(self.restore_warning(&self.watch().borrow()))
                     .whys(blockers.iter().map(ToString::to_string))
                     .next("fix these problems, then run the same command again");
-                let mut remedies = Vec::from_iter(self.remedy_for_silence(options.despite_brokers));
-                if let Some(restarts) = &self.restarts
-                    && let Err(loss) =
-                        restarts.compare_end_offsets(&self.log.image()).await.check(options.despite_brokers)
-                {
-                    remedies.extend_from_slice(loss.remedies());
-                }
-                Err(remedies.into_iter().fold(failure, Failure::next))
+                Err(self.end_conditions.remedies().into_iter().fold(failure, Failure::next))
             }
         }
-    }
-
-    pub(super) fn remedy_for_silence(&self, despite_brokers: bool) -> Option<Remedy> {
-        self.settings_check.as_ref().filter(|_| !despite_brokers)?.remedy_for_silence(&self.log.image())
     }
 
     /// Pauses dual-write, and compares every znode with the image that ZooKeeper then holds.

@@ -64,7 +64,8 @@ pub(super) async fn start_controller(
     let restarts = options.brokers.as_ref().map(|brokers| {
         Arc::new(Restarts::new(brokers.channel.clone(), brokers.inter_broker_listener.clone(), log.raft_dir()))
     });
-    ControllerBuilder { log, options, data_dir, settings_check, restarts }.build(secret_check).await
+    let end_conditions = Arc::new(EndConditions::new(log.clone(), settings_check.clone().zip(restarts.clone())));
+    ControllerBuilder { log, options, data_dir, settings_check, restarts, end_conditions }.build(secret_check).await
 }
 
 async fn check_start(
@@ -90,6 +91,7 @@ struct ControllerBuilder {
     /// These two exist if the controller serves brokers.
     settings_check: Option<Arc<SettingsCheck>>,
     restarts: Option<Arc<Restarts>>,
+    end_conditions: Arc<EndConditions>,
 }
 
 impl ControllerBuilder {
@@ -145,6 +147,7 @@ impl ControllerBuilder {
             data_dir: self.data_dir,
             connector: self.options.connector,
             restarts: self.restarts,
+            end_conditions: self.end_conditions,
             settings_check: self.settings_check,
             permits: Permits::default(),
             scrapers: Scrapers::default(),
@@ -191,7 +194,6 @@ impl ControllerBuilder {
             fits: AtomicBool::new(false),
         });
         let lists = brokers.is_some().then(|| AccessListCheck::new(log(), Arc::clone(connector), settings.clone()));
-        let conditions = EndConditions { log: log(), brokers: self.settings_check.clone().zip(self.restarts.clone()) };
         let ports = Ports {
             log: log(),
             zookeeper: Arc::new(CheckedFirst { inner: Arc::<Measured>::clone(measured), secret, lists }),
@@ -200,7 +202,7 @@ impl ControllerBuilder {
             broker_ids: Box::new(store.broker_ids()),
             assigned_replicas: Arc::new(Assigned(Arc::clone(store))),
             channel: channel.map(|channel| Arc::new(channel) as Arc<dyn BrokerChannel>),
-            finalization_check: Some(Arc::new(conditions)),
+            finalization_check: Some(Arc::<EndConditions>::clone(&self.end_conditions)),
         };
         match interceptor {
             Some(interceptor) => (interceptor.ports(ports), deliveries),
