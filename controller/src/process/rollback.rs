@@ -36,7 +36,7 @@ impl Controller {
     /// the role was given back, every change is refused from then on, and the rollback is finished as soon as ZooKeeper
     /// answers.
     pub async fn rollback(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
-        // A broker that has just been restarted is proving itself, and nobody would delete its topic afterwards.
+        // A broker that has just been restarted is proving itself, and no controller would delete its topic afterwards.
         let deadline = Instant::now() + if order.dry_run { Duration::ZERO } else { PROOF_ENDS_WITHIN };
         while proof_topic_names(&self.giving_back.log.image()).next().is_some() && Instant::now() < deadline {
             sleep(PROOF_POLL).await;

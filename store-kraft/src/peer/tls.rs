@@ -7,6 +7,7 @@ use metadata_core::error::Result;
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::client::verify_server_name;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -24,6 +25,8 @@ pub(crate) struct PeerIdentity(Arc<FromFiles<Both>>);
 struct Both {
     connector: TlsConnector,
     acceptor: TlsAcceptor,
+    verifier: Arc<dyn ClientCertVerifier>,
+    chain: Vec<CertificateDer<'static>>,
 }
 
 impl PeerIdentity {
@@ -68,10 +71,7 @@ impl PeerTls {
     /// # Errors
     /// `Invalid`, with the file and the reason.
     pub fn check(&self, host: &str) -> Result<()> {
-        Both::read(self)?;
-        let (roots, chain) = (pem::authorities(&self.authorities)?, pem::certificates(&self.certificate)?);
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots, pem::provider()).build();
-        let verifier = verifier.map_err(|error| unusable(&self.authorities, error))?;
+        let Both { verifier, chain, .. } = Both::read(self)?;
         let Some((own, signers)) = chain.split_first().filter(|(own, _)| names_host(own, &format!("{host}:0"))) else {
             return Err(unusable(&self.certificate, format!("its certificate does not name {host}")));
         };
@@ -92,15 +92,16 @@ impl Both {
         let server = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
             .map_err(|error| unusable(certificate, error))?
-            .with_client_cert_verifier(verifier)
+            .with_client_cert_verifier(Arc::clone(&verifier))
             .with_single_cert(chain.clone(), private.clone_key())
             .map_err(|error| unusable(certificate, error))?;
         let client = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| unusable(certificate, error))?
             .with_root_certificates(roots)
-            .with_client_auth_cert(chain, private)
+            .with_client_auth_cert(chain.clone(), private)
             .map_err(|error| unusable(certificate, error))?;
-        Ok(Self { connector: TlsConnector::from(Arc::new(client)), acceptor: TlsAcceptor::from(Arc::new(server)) })
+        let (connector, acceptor) = (TlsConnector::from(Arc::new(client)), TlsAcceptor::from(Arc::new(server)));
+        Ok(Self { connector, acceptor, verifier, chain })
     }
 }

@@ -7,16 +7,21 @@ pub(super) const DROP_IN: &str = "zz-kafka-release.conf";
 
 const SCRIPTS: [&str; 2] = ["/kafka-server-start.sh", "/kafka-server-start"];
 
-/// The lines of `systemctl cat`, without our own drop-in and without comments. Continued lines are joined.
-fn read_lines(unit: &str) -> Vec<String> {
-    let mut is_ours = false;
-    let is_kept = |line: &&str| {
+/// The lines of `systemctl cat` without comments, each with the name of its drop-in. That is empty for the service's own file.
+fn read_files(unit: &str) -> impl Iterator<Item = (&str, &str)> {
+    let mut drop_in = "";
+    unit.lines().map(str::trim).filter_map(move |line| {
         if line.starts_with("# /") && line.contains(".service") {
-            is_ours = line.ends_with(DROP_IN);
+            drop_in = line.rsplit_once(".d/").map_or("", |(_, name)| name);
         }
-        !is_ours && !line.starts_with(['#', ';'])
-    };
-    let text = unit.lines().map(str::trim).filter(is_kept).collect::<Vec<_>>().join("\n");
+        (!line.starts_with(['#', ';'])).then_some((drop_in, line))
+    })
+}
+
+/// The same lines without those of our own drop-in. Continued lines are joined.
+fn read_lines(unit: &str) -> Vec<String> {
+    let others = read_files(unit).filter(|(drop_in, _)| *drop_in != DROP_IN);
+    let text = others.map(|(_, line)| line).collect::<Vec<_>>().join("\n");
     text.replace("\\\n", " ").lines().map(str::to_owned).collect()
 }
 
@@ -54,15 +59,11 @@ pub(super) fn make_drop_in(unit: &str, release: &str) -> Option<String> {
 
 /// Why a service would not start the broker with the file `config` and our drop-in, if its text shows that.
 pub(super) fn find_obstacle(unit: &str, config: &str) -> Option<String> {
-    let mut file = "";
-    for line in unit.lines().map(str::trim) {
-        if line.starts_with("# /") && line.contains(".service") {
-            file = line.rsplit_once(".d/").map_or("", |(_, name)| name);
-        } else if file > DROP_IN && line.split('=').next().map(str::trim) == Some("ExecStart") {
-            return Some(format!(
-                "its drop-in {file} sets ExecStart, and would overrule {DROP_IN}, whose name sorts before it"
-            ));
-        }
+    let sets_command = |line: &str| line.split('=').next().map(str::trim) == Some("ExecStart");
+    if let Some((file, _)) = read_files(unit).find(|(file, line)| *file > DROP_IN && sets_command(line)) {
+        return Some(format!(
+            "its drop-in {file} sets ExecStart, and would overrule {DROP_IN}, whose name sorts before it"
+        ));
     }
     let (command, _) = find_start_script(unit)?;
     let names_it =

@@ -26,7 +26,7 @@ pub(super) struct BrokerCommands {
 }
 
 impl BrokerCommands {
-    /// `{broker}` in a command stands for the id. Nothing else of a registration is inserted, because whoever can write to ZooKeeper
+    /// `{broker}` in a command stands for the id. Nothing else of a registration is inserted, because a client of ZooKeeper
     /// would then choose the machine that gets the new configuration, with its passwords.
     pub(super) fn new(id: NodeId, config: &str, restart: &str) -> Self {
         let [config, restart] = [config, restart].map(|command| command.replace("{broker}", &id.to_string()));
