@@ -52,7 +52,7 @@ base() {
             verifiable-producer:$tools.VerifiableProducer console-consumer:$tools.consumer.ConsoleConsumer; do
             install /dev/stdin "$root$home/bin/kafka-${program%:*}.sh" <<END
 #!/bin/sh
-exec \${JAVA_HOME:+\$JAVA_HOME/bin/}$java -Xmx384m \$KAFKA_OPTS -cp '/etc/kafka:$home/libs/*' ${program#*:} "\$@"
+exec \${JAVA_HOME:+\$JAVA_HOME/bin/}$java -Xmx384m -Dcom.sun.management.jmxremote \$KAFKA_OPTS -cp '/etc/kafka:$home/libs/*' ${program#*:} "\$@"
 END
         done
     done

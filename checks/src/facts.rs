@@ -4,12 +4,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Duration;
 
 use broker_service::Principal;
 use broker_service::channel::{BrokerSettings, Followable};
 use broker_service::decide::authorize::Authorizer;
 use broker_service::kerberos::KerberosService;
+use broker_service::settings::ServingSettings;
 use kafka_config::cluster_settings::ClusterSettings;
+use kafka_config::kraft_mode::{PluginClass, TargetRelease};
 use kafka_config::{BrokerConfig, SecurityProtocol};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{NodeId, Offset};
@@ -18,7 +21,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use store_zk::access_lists::AccessLists;
 use store_zk::import::{Problem, Warning};
 
-use crate::Subject;
+use crate::{Code, Subject};
 
 /// Everything that is known of a cluster and its controllers.
 #[derive(Debug, Clone, Default)]
@@ -35,6 +38,8 @@ pub struct Facts {
     pub log_directories: LogDirectoryFacts,
     /// The machines of brokers and controllers; none without `zk2kraft.toml`.
     pub machines: Vec<MachineFacts>,
+    /// The findings that the operator has accepted by name. Only those in [`Code::ACCEPTABLE`] count.
+    pub accepted: BTreeSet<Code>,
 }
 
 /// How the brokers get to KRaft mode.
@@ -61,6 +66,10 @@ pub struct ControllerFacts {
     pub procedure: Procedure,
     /// The metadata version with which the migration begins.
     pub metadata_version: MetadataVersion,
+    /// The release that the brokers will run.
+    pub target: TargetRelease,
+    /// How long a broker in KRaft mode may be silent until it loses its partitions.
+    pub broker_session: Duration,
     /// The listener at which brokers reach them, in upper case; `None` while it is not chosen, and then each broker's own counts.
     pub inter_broker_listener: Option<String>,
     /// The protocols of their relays, by the name of the brokers' listener in upper case. While there are none,
@@ -106,6 +115,8 @@ impl Default for ControllerFacts {
             ids: BTreeSet::new(),
             procedure: Procedure::default(),
             metadata_version: MetadataVersion::LATEST_PRODUCTION,
+            target: TargetRelease::default(),
+            broker_session: ServingSettings::default().broker_session,
             inter_broker_listener: None,
             relays: BTreeMap::new(),
             own_listener: "CONTROLLER".to_owned(),
@@ -156,6 +167,8 @@ pub struct ZooKeeperFacts {
     pub warnings: Vec<Warning>,
     /// Znodes that are not Kafka's, which means that other programs use this ZooKeeper.
     pub foreign_znodes: Vec<String>,
+    /// The names of the znodes beside the cluster's chroot. They may belong to other clusters.
+    pub beside_chroot: Vec<String>,
     /// Groups of consumers that keep their offsets in ZooKeeper.
     pub old_consumers: Vec<String>,
 }
@@ -318,8 +331,41 @@ pub struct MachineFacts {
     pub free_mib: Option<u64>,
     /// The version of Kafka in the new release's folder, for example `4.4.0`.
     pub release: Option<String>,
+    /// What its broker has counted, or why that can't be read; `None` unless one runs there in ZooKeeper mode.
+    pub requests: Option<Result<RequestCounts, String>>,
+    /// The file for Log4j 1 with which its broker runs.
+    pub logging_file: Option<LoggingFile>,
     /// What was tried there, and has failed.
     pub faults: Vec<MachineFault>,
+}
+
+/// The requests that a broker has answered since its start.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct RequestCounts {
+    /// How long it has run.
+    pub uptime: Duration,
+    /// By Kafka's name of the request, such as `Produce`, and its version.
+    pub by_version: BTreeMap<(String, i16), RequestCount>,
+}
+
+/// The requests of one kind and version.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct RequestCount {
+    /// How many there were.
+    pub count: u64,
+    /// Their number per second, as an average that decays by the factor e in 15 minutes. It is 0 for the first seconds.
+    pub rate: f64,
+    /// The names and versions of the clients' software, as far as the broker has recorded them: from Kafka 3.7 on, for old versions.
+    pub software: BTreeSet<String>,
+}
+
+/// Where a broker's logging is configured.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LoggingFile {
+    /// In the folder of its release, which Kafka's start script uses by default.
+    OfRelease(String),
+    /// In a file that the operator has named.
+    Named(String),
 }
 
 impl MachineFacts {
@@ -354,6 +400,8 @@ pub enum MachineFault {
     ReleaseDoesNotRun(String),
     /// The file for KRaft mode can't be made, or the new release refuses it, for this reason.
     ConfigRefused(String),
+    /// The new release can't load this class, with Java's words.
+    MissingClass(PluginClass, String),
     /// The broker's command line overrides this key, which has another value in KRaft mode.
     Overridden(String),
     /// The broker needs this option of Java.

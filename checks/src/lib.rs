@@ -19,9 +19,9 @@ mod rules;
 mod spare_replicas;
 
 pub use self::facts::{
-    BrokerFacts, BrokerFile, BrokerMode, ControllerFacts, ControllerRole, Facts, LogDirectoryFacts, MachineFacts,
-    MachineFault, MarkerState, MigrationTraces, Procedure, ZooKeeperFacts,
+    BrokerFacts, BrokerFile, BrokerMode, ControllerFacts, ControllerRole, Facts, LogDirectoryFacts, LoggingFile,
+    MachineFacts, MachineFault, MarkerState, MigrationTraces, Procedure, RequestCount, RequestCounts, ZooKeeperFacts,
 };
 pub use self::finding::{Code, Finding, Group, Severity, Subject, grouped, named};
-pub use self::rules::{HOW_TO_RESTORE, Stage, check, check_all};
+pub use self::rules::{HOW_TO_RESTORE, OLDEST_VERSIONS, Stage, check, check_all};
 pub use self::spare_replicas::{MinInSync, without_spare_replica};

@@ -85,6 +85,8 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
         ids: peers().chain(quorum.voters.iter().flat_map(|voters| &voters.0)).map(|(id, _)| *id).collect(),
         procedure: Procedure::OneRestart,
         metadata_version: quorum.metadata_version.unwrap_or(MetadataVersion::LATEST_PRODUCTION),
+        target: serving.admin.topics.target,
+        broker_session: serving.broker_session,
         inter_broker_listener: is_chosen.then(|| quorum.inter_broker_listener().to_owned()),
         relays: quorum.relays.keys().map(protocol_at).collect::<Result<_, ConfigError>>()?,
         own_listener: quorum.listener_name.clone(),

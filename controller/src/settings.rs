@@ -165,6 +165,13 @@ impl SettingsCheck {
         sentences(&self.found().objections)
     }
 
+    /// What the metadata has that would keep a broker from starting in KRaft mode. Brokers in ZooKeeper mode can write that at any time.
+    pub(crate) fn find_restart_blockers(&self, image: &MetadataImage) -> Vec<Finding> {
+        let mut facts = Facts { image: Some(image.clone()), ..Facts::default() };
+        facts.controllers.target = self.own.target;
+        check(Stage::Restart, &facts)
+    }
+
     /// The way past brokers that it could not ask, if there were any.
     pub(crate) fn remedy_for_silence(&self, image: &MetadataImage) -> Option<Remedy> {
         let is_silent = self.found().differences.iter().any(|it| it.code == Code::BrokerNotAsked);

@@ -2,10 +2,17 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use metadata_core::id::NodeId;
 
 use crate::{ConfigError, Properties, resolve};
+
+/// Kafka's default for `zookeeper.session.timeout.ms`.
+const ZOOKEEPER_SESSION_DEFAULT: Duration = Duration::from_secs(18);
+
+/// ZooKeeper grants 20 ticks at most, whatever a client asks for, and its sample file has ticks of 2 s.
+const ZOOKEEPER_SESSION_MAX: Duration = Duration::from_secs(40);
 
 /// A broker's configuration file.
 #[derive(Clone)]
@@ -52,6 +59,12 @@ impl BrokerConfig {
     /// The value of a setting, if the file has it.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.properties.get(key).map(str::trim).filter(|value| !value.is_empty())
+    }
+
+    /// How long the broker may be silent in ZooKeeper mode until it loses its partitions, if ZooKeeper has its usual limit.
+    pub fn zookeeper_session(&self) -> Duration {
+        let millis = self.get("zookeeper.session.timeout.ms").and_then(|it| it.parse().ok());
+        millis.map_or(ZOOKEEPER_SESSION_DEFAULT, Duration::from_millis).min(ZOOKEEPER_SESSION_MAX)
     }
 
     /// The settings as the file has them, with references to config providers.

@@ -1,5 +1,6 @@
 //! Java's `.properties` format, read and written as `java.util.Properties` does.
 
+use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::path::Path;
 use std::{fmt, fs, io};
@@ -11,8 +12,19 @@ use crate::private_file::write_private;
 
 /// The keys and values of a file, in the order in which they first appear. Setting a key again replaces its value, so
 /// the last of several lines with the same key applies, as in Java.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct Properties(IndexMap<String, String>);
+#[derive(Clone, Default, Eq)]
+pub struct Properties {
+    values: IndexMap<String, String>,
+    /// The comments that are written above some keys. Those of a file that is read are not kept.
+    comments: BTreeMap<String, String>,
+}
+
+/// Comments don't count, as they don't for Java.
+impl PartialEq for Properties {
+    fn eq(&self, other: &Self) -> bool {
+        self.values == other.values
+    }
+}
 
 impl Properties {
     /// An empty set of properties.
@@ -57,24 +69,30 @@ impl Properties {
         while let Some((number, line)) = lines.next_logical() {
             let (key, value) = split(&line);
             let plain = |text| unescaped(text).map_err(|why| ConfigError::new(format!("line {number}: {why}")));
-            properties.0.insert(plain(key)?, plain(value)?);
+            properties.values.insert(plain(key)?, plain(value)?);
         }
         Ok(properties)
     }
 
     /// Sets a key.
     pub fn set(&mut self, key: &str, value: impl fmt::Display) {
-        self.0.insert(key.to_owned(), value.to_string());
+        self.values.insert(key.to_owned(), value.to_string());
+    }
+
+    /// Sets a key, with one line of ASCII text above it in the file.
+    pub(crate) fn set_with_comment(&mut self, key: &str, value: impl fmt::Display, comment: &str) {
+        self.set(key, value);
+        self.comments.insert(key.to_owned(), format!("# {comment}\n"));
     }
 
     /// Removes a key, if it is there.
     pub fn remove(&mut self, key: &str) {
-        self.0.shift_remove(key);
+        self.values.shift_remove(key);
     }
 
     /// The value of a key.
     pub fn get(&self, key: &str) -> Option<&str> {
-        self.0.get(key).map(String::as_str)
+        self.values.get(key).map(String::as_str)
     }
 
     /// The value of a key for the listener with this name: its own (`listener.name.NAME.KEY`), or else the general one.
@@ -84,18 +102,21 @@ impl Properties {
 
     /// All keys.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(String::as_str)
+        self.values.keys().map(String::as_str)
     }
 
     /// All keys with their values.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0.iter().map(|(key, value)| (key.as_str(), value.as_str()))
+        self.values.iter().map(|(key, value)| (key.as_str(), value.as_str()))
     }
 
     /// The text of a file that Java reads back as these properties. It is pure ASCII, so the file's encoding does not
     /// matter.
     pub fn text(&self) -> String {
-        self.0.iter().map(|(key, value)| format!("{}={}\n", escaped(key, true), escaped(value, false))).collect()
+        let comment = |key: &str| self.comments.get(key).map_or("", String::as_str);
+        self.iter()
+            .map(|(key, value)| format!("{}{}={}\n", comment(key), escaped(key, true), escaped(value, false)))
+            .collect()
     }
 
     /// Writes such a file. Only its owner can read it, because values may be passwords.
@@ -110,7 +131,7 @@ impl Properties {
 /// Values may be passwords, so only the keys are shown.
 impl fmt::Debug for Properties {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.0.keys()).finish()
+        f.debug_list().entries(self.values.keys()).finish()
     }
 }
 

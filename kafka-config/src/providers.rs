@@ -14,7 +14,8 @@
 //! is one to any other class, because only Java could load it. Restrictions (`allowed.paths`, `allowlist.pattern`) are
 //! not applied.
 
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::ops::Range;
 use std::path::Path;
@@ -103,6 +104,16 @@ pub fn resolve(properties: &Properties, variable: impl Fn(&str) -> Option<String
         }
     }
     resolved
+}
+
+/// The environment variables that a configuration refers to.
+pub fn list_variables(properties: &Properties) -> BTreeSet<String> {
+    let names = RefCell::new(BTreeSet::new());
+    resolve(properties, |name| {
+        names.borrow_mut().insert(name.to_owned());
+        None
+    });
+    names.into_inner()
 }
 
 /// The providers in the configuration that are Kafka's own, by name.

@@ -3,8 +3,10 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail the test, as the tests do")]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use checks::OLDEST_VERSIONS;
+use kafka_config::kraft_mode::changed_defaults::CHANGED_DEFAULTS;
 use kafka_config::kraft_mode::removed::{REMOVED, advice};
 use testbench::kafka::{Kafka, Program, Release};
 
@@ -16,10 +18,14 @@ const ROW_END: &str = "</td></tr>";
 /// A config in the documentation: name, type, default, valid values, and the first synonym.
 type DocumentedConfig = [String; 5];
 
+async fn print_documentation(release: Release, program: Program) -> String {
+    let kafka = tokio::task::spawn_blocking(move || Kafka::find(release, &|line| eprintln!("{line}")).unwrap());
+    kafka.await.unwrap().run::<&str>(program, &[], "").await.unwrap()
+}
+
 /// The configs in the documentation of this program, sorted by name.
 async fn documented(release: Release, program: Program) -> Vec<DocumentedConfig> {
-    let kafka = tokio::task::spawn_blocking(move || Kafka::find(release, &|line| eprintln!("{line}")).unwrap());
-    let printed = kafka.await.unwrap().run::<&str>(program, &[], "").await.unwrap();
+    let printed = print_documentation(release, program).await;
     // Each config has a heading, and a table with a row for each property.
     let mut told: Vec<DocumentedConfig> = printed.split("<h4><a id=\"").skip(1).map(config).collect();
     told.sort();
@@ -90,4 +96,34 @@ async fn what_kafka_4_no_longer_knows_is_named_with_what_takes_its_place() {
     let known = REMOVED.iter().map(|removed| removed.name).filter(|name| *name != "broker.id" && new.contains(*name));
     let known: Vec<_> = known.collect();
     assert!(known.is_empty(), "according to the table Kafka 4 does not know these, but it does: {known:#?}");
+}
+
+/// If this fails for a new release, decide whether the new default takes anything away, and add it to the table.
+#[tokio::test]
+async fn every_default_that_kafka_4_has_changed_is_kept_or_explained() {
+    let [old, new] = [Release::V3_9, Release::V4].map(|release| documented(release, Program::BrokerConfigs));
+    let (old, new) = tokio::join!(old, new);
+    let changed = old.iter().filter_map(|[name, _, before, ..]| {
+        let [_, _, now, ..] = new.iter().find(|it| it[0] == *name)?;
+        (before != now).then_some([name.as_str(), before, now])
+    });
+    assert_eq!(changed.collect::<Vec<_>>(), CHANGED_DEFAULTS.map(|it| [it.name, it.old, it.new]));
+}
+
+#[tokio::test]
+async fn the_versions_that_kafka_4_refuses_are_those_that_it_no_longer_documents() {
+    let oldest_versions = async |release| {
+        let (printed, mut oldest) = (print_documentation(release, Program::Protocol).await, BTreeMap::new());
+        for (before, after) in printed.lines().filter_map(|line| line.split_once(" Request (Version: ")) {
+            let version: i16 = after.split(')').next().unwrap().parse().unwrap();
+            oldest.entry(before.rsplit('>').next().unwrap().to_owned()).or_insert(version);
+        }
+        oldest
+    };
+    let (old, new) = tokio::join!(oldest_versions(Release::V3_9), oldest_versions(Release::V4));
+    // Share groups were a preview in 3.9, which brokers on ZooKeeper never served.
+    let raised = new
+        .iter()
+        .filter(|(name, version)| old.get(*name).is_some_and(|it| it < version) && !name.starts_with("Share"));
+    assert_eq!(raised.map(|(name, version)| (name.as_str(), *version)).collect::<Vec<_>>(), OLDEST_VERSIONS);
 }

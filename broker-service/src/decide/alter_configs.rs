@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_config::definitions::{
     ConfigDefs, Reason, check_topic_in_zookeeper_mode, check_topic_whole, check_whole_bytes,
 };
+use kafka_config::kraft_mode::TargetRelease;
+use kafka_config::kraft_mode::in_metadata::check_for_kafka_4;
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
 use metadata_core::record::{ConfigRecord, MetadataRecord, ZkMigrationState};
@@ -117,6 +119,7 @@ fn check(
             // Configs that were not touched may be older than these rules.
             let touched = wanted.ops.iter().filter_map(|(key, _)| Some((key, after.get(key)?)));
             touched.into_iter().try_for_each(|(key, value)| ConfigDefs::broker().check(key, value))?;
+            check_for_target(defaults.target, ConfigResourceType::Broker, before, after)?;
             check_whole_bytes(after)
         }
         _ => check_whole_bytes(after),
@@ -133,7 +136,22 @@ fn check_topic(
     if image.zk_migration_state() == ZkMigrationState::Migration {
         check_topic_in_zookeeper_mode(after)?;
     }
-    check_topic_whole(before, after, &defaults.inherited(image), defaults.remote_storage)
+    check_topic_whole(before, after, &defaults.inherited(image), defaults.remote_storage)?;
+    check_for_target(defaults.target, ConfigResourceType::Topic, before, after)
+}
+
+/// Only new values are refused, so that a topic with an old one can still be changed.
+fn check_for_target(
+    target: TargetRelease,
+    kind: ConfigResourceType,
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+) -> Result<(), Reason> {
+    let mut changed = after.iter().filter(|(name, value)| before.get(*name) != Some(value));
+    match target {
+        TargetRelease::Kafka3_9 => Ok(()),
+        TargetRelease::Kafka4 => changed.try_for_each(|(name, value)| check_for_kafka_4(kind, name, value)),
+    }
 }
 
 /// Whether the resource's name is valid, and the node that it names, if any (`ControllerConfigurationValidator`).

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kafka_config::definitions::{InheritedConfigs, RemoteStorage};
+use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId};
 use metadata_core::image::{ConfigResource, MetadataImage};
 use metadata_core::placement::{Placer, start};
@@ -26,6 +27,8 @@ pub struct TopicDefaults {
     pub replication_factor: i16,
     /// Whether topics may use remote storage: `remote.log.storage.system.enable`.
     pub remote_storage: RemoteStorage,
+    /// The release that must be able to start with every config that clients set.
+    pub target: TargetRelease,
     /// This controller's id: topics inherit its dynamic configs, where those apply to topics.
     pub controller: Option<NodeId>,
     /// The brokers' configs that topics inherit, as in the controller's configuration file, for example
@@ -40,6 +43,7 @@ impl Default for TopicDefaults {
             partitions: 1,
             replication_factor: 1,
             remote_storage: RemoteStorage::Disabled,
+            target: TargetRelease::default(),
             controller: None,
             configs: BTreeMap::new(),
         }

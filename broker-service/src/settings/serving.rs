@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES};
+use kafka_config::controller_config::keys;
 use kafka_config::definitions::{ConfigDefs, RemoteStorage, inherited_by_topics};
 use kafka_config::{ConfigError, Properties};
 
@@ -108,7 +109,7 @@ impl ServingSettings {
         let ignored = ignored(|key| properties.get(key)).into_iter();
         settings.notes =
             ignored.map(|(key, why)| format!("{key} has no effect while these controllers lead: {why}")).collect();
-        if let Some(session) = millis(properties, "broker.session.timeout.ms")? {
+        if let Some(session) = millis(properties, keys::BROKER_SESSION)? {
             settings.broker_session = session;
         }
         let limits = &mut settings.limits;
@@ -151,10 +152,12 @@ fn millis(properties: &Properties, key: &str) -> Result<Option<Duration>, Config
 fn topics(properties: &Properties) -> Result<TopicDefaults, ConfigError> {
     let default = TopicDefaults::default();
     let remote = value(properties, "remote.log.storage.system.enable")?.unwrap_or(false);
+    let target = properties.known(keys::TARGET_RELEASE)?.map(str::parse).transpose();
     Ok(TopicDefaults {
         partitions: positive(properties, "num.partitions")?.unwrap_or(default.partitions),
         replication_factor: positive(properties, "default.replication.factor")?.unwrap_or(default.replication_factor),
         remote_storage: if remote { RemoteStorage::Enabled } else { RemoteStorage::Disabled },
+        target: target.map_err(|why| wrong(keys::TARGET_RELEASE, why))?.unwrap_or_default(),
         configs: inherited(properties)?,
         ..default
     })

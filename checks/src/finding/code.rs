@@ -165,6 +165,14 @@ codes! {
          several log directories";
     NodeIdTaken = "NODE_ID_TAKEN", Blocker,
         "a controller would have the id of a broker";
+    OldClients = "OLD_CLIENTS", Blocker,
+        "within the last day clients have sent requests in versions that Kafka 4 refuses, so they would fail at each restarted broker; see docs/kafka-4.md";
+    ClientsUnknown = "CLIENTS_UNKNOWN", Blocker,
+        "a broker's counts of requests can't be read, so it may have clients that Kafka 4 refuses. You may accept that by name; see docs/kafka-4.md";
+    TopicNameReserved = "TOPIC_NAME_RESERVED", Blocker,
+        "a topic is called `__cluster_metadata`, as KRaft's own log is. Don't move or delete its directories: they have your messages";
+    ClassMissing = "CLASS_MISSING", Blocker,
+        "the file of a broker or a controller names a Java class that the new release can't load on its machine, so that server would not start";
     BrokerConfigRefused = "BROKER_CONFIG_REFUSED", Blocker,
         "the broker would not start in KRaft mode, because Kafka would refuse its configuration";
     TopicConfigRefused = "TOPIC_CONFIG_REFUSED", Blocker,
@@ -196,6 +204,16 @@ codes! {
     DynamicProtocolMap = "DYNAMIC_PROTOCOL_MAP", Warning,
         "a broker's dynamic `listener.security.protocol.map` lacks the controllers' listener, so it would ignore all \
          its dynamic configs in KRaft mode. It is not restarted until you have added that listener";
+    OldClientsEarlier = "OLD_CLIENTS_EARLIER", Warning,
+        "clients have sent requests that Kafka 4 refuses, but not within the last day";
+    ZookeeperTool = "ZOOKEEPER_TOOL", Warning,
+        "Cruise Control, CMAK, Burrow or Strimzi's Topic Operator has a znode here, and may depend on this ZooKeeper";
+    ReleaseFault = "RELEASE_FAULT", Warning,
+        "the new release has a known fault that hits clusters which come from ZooKeeper";
+    SessionShorter = "SESSION_SHORTER", Warning,
+        "the controllers' `broker.session.timeout.ms` is below a broker's `zookeeper.session.timeout.ms`, so a shorter pause would cost that broker its partitions";
+    ReporterMissing = "REPORTER_MISSING", Warning,
+        "a dynamic `metric.reporters` lacks JmxReporter, which Kafka 4 no longer adds by itself";
     OldConsumers = "OLD_CONSUMERS", Warning,
         "consumer groups that keep their offsets in ZooKeeper";
     NotCopied = "NOT_COPIED", Warning,
@@ -223,6 +241,12 @@ codes! {
          own when it starts. Or something could not be tried on another machine";
     ListenerUnreachable = "LISTENER_UNREACHABLE", Warning,
         "this machine can't connect to a broker's listener";
+    ClientsCounted = "CLIENTS_COUNTED", Note,
+        "for how long the brokers have counted requests, without any that Kafka 4 refuses";
+    MonitoringChanges = "MONITORING_CHANGES", Note,
+        "metrics move from the brokers to the controllers, or lag monitors get a new format";
+    LoggingChanges = "LOGGING_CHANGES", Note,
+        "the new release does not read a broker's file for Log4j, or not all of it";
     SecretReadable = "SECRET_READABLE", Note,
         "this password is encrypted in ZooKeeper, but not in KRaft's metadata log";
     ZookeeperShared = "ZOOKEEPER_SHARED", Note,
@@ -231,6 +255,11 @@ codes! {
         "a config of a topic or broker that Kafka 4 ignores";
     SettingGone = "SETTING_GONE", Note,
         "a setting that brokers in KRaft mode, or of Kafka 4, no longer accept";
+}
+
+impl Code {
+    /// The blockers that an operator may accept by name, because only the operator can know that they do no harm.
+    pub const ACCEPTABLE: [Self; 2] = [Self::OldClients, Self::ClientsUnknown];
 }
 
 impl Serialize for Code {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use broker_service::settings::ignored;
 use kafka_config::Voters;
 use kafka_config::cluster_settings::is_compared;
+use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{Quorum, refusals};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
@@ -58,6 +59,20 @@ pub(super) fn unconvertible_settings(facts: &Facts) -> Vec<Finding> {
     facts.brokers.files.iter().flat_map(|file| judge_file(file, facts.controllers.metadata_version)).collect()
 }
 
+/// In KRaft mode the controllers decide how long a broker may be silent, for example during a garbage collection.
+pub(super) fn shorter_sessions(Facts { brokers, controllers, .. }: &Facts) -> Vec<Finding> {
+    let on_zookeeper = brokers.files.iter().filter(|file| file.config.get("process.roles").is_none());
+    let shortened = on_zookeeper.filter(|file| file.config.zookeeper_session() > controllers.broker_session);
+    let finding = |file: &BrokerFile| {
+        let [old, new] = [file.config.zookeeper_session(), controllers.broker_session].map(|it| it.as_millis());
+        let cause =
+            format!("it may be silent for {old} ms now, and in KRaft mode would lose its partitions after {new} ms");
+        let remedy = format!("set {}={old} in the controllers' file", keys::BROKER_SESSION);
+        Finding::new(Code::SessionShorter, file.subject(), cause, remedy)
+    };
+    shortened.map(finding).collect()
+}
+
 fn judge_file(file: &BrokerFile, version: MetadataVersion) -> Vec<Finding> {
     let config = &file.config;
     let found = |code, cause: String, remedy: &str| Finding::new(code, file.subject(), cause, remedy);
@@ -73,7 +88,8 @@ fn judge_file(file: &BrokerFile, version: MetadataVersion) -> Vec<Finding> {
     let controller = NodeId(i32::MAX);
     let voters = Voters([(controller, "localhost:9093".to_owned())].into());
     let quorum = Quorum { node_id: controller, voters, data_dir: PathBuf::new() };
-    let refused = refusals(&config.as_broker(config.id().unwrap_or(NodeId(0)), &quorum)).into_iter().map(|cause| {
+    let converted = config.as_broker(config.id().unwrap_or(NodeId(0)), &quorum);
+    let refused = refusals(&converted).into_iter().map(|cause| {
         let cause = format!("a broker in KRaft mode would not start with these settings: {cause}");
         found(Code::BrokerConfigRefused, cause, "change that in the file before the broker's restart")
     });
@@ -91,7 +107,9 @@ fn judge_file(file: &BrokerFile, version: MetadataVersion) -> Vec<Finding> {
         )
     });
     let gone = config.advice().into_iter().map(|advice| {
-        let remedy = advice.replacement.map_or_else(
+        // Some replacements are for the operator to choose, so only those count that the converted file has.
+        let is_in_file = |line: &str| converted.get(line.split('=').next().unwrap_or(line)).is_some();
+        let remedy = advice.replacement.filter(|new| new.split(" and ").all(is_in_file)).map_or_else(
             || "nothing to do: its file for KRaft mode leaves it out".to_owned(),
             |new| format!("nothing to do: its file for KRaft mode has {new} instead"),
         );
@@ -99,4 +117,48 @@ fn judge_file(file: &BrokerFile, version: MetadataVersion) -> Vec<Finding> {
         found(Code::SettingGone, cause, &remedy)
     });
     generated.into_iter().chain(refused).chain(directories).chain(ignored).chain(gone).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use kafka_config::BrokerConfig;
+
+    use super::*;
+
+    fn file(text: &str) -> BrokerFile {
+        BrokerFile { name: "file".into(), config: BrokerConfig::parse(&format!("broker.id=1\n{text}")).unwrap() }
+    }
+
+    #[test]
+    fn no_finding_says_that_a_setting_is_replaced_if_it_is_only_left_out() {
+        for (line, expected) in [
+            ("advertised.host.name=b", "leaves it out"),
+            ("auto.include.jmx.reporter=true", "leaves it out"),
+            ("quota.producer.default=5", "leaves it out"),
+            ("auto.include.jmx.reporter=false", "has metric.reporters instead"),
+            ("log.segment.bytes=100", "has log.segment.bytes=1048576 instead"),
+            ("log.message.timestamp.difference.max.ms=5", "log.message.timestamp.after.max.ms instead"),
+        ] {
+            let found = judge_file(&file(line), MetadataVersion::LATEST_PRODUCTION);
+            let about_it = found.iter().find(|it| line.starts_with(it.cause.split(':').next().unwrap())).unwrap();
+            assert!(about_it.remedy.ends_with(expected), "{line}: {}", about_it.remedy);
+        }
+    }
+
+    #[test]
+    fn a_broker_is_not_given_less_time_than_before_unannounced() {
+        for (line, seconds, warns) in [
+            ("", 9, true),
+            ("", 18, false),
+            ("zookeeper.session.timeout.ms=30000", 18, true),
+            ("zookeeper.session.timeout.ms=400000", 40, false),
+            ("process.roles=broker", 9, false),
+        ] {
+            let mut facts = Facts::default();
+            (facts.brokers.files, facts.controllers.broker_session) = (vec![file(line)], Duration::from_secs(seconds));
+            assert_eq!(!shorter_sessions(&facts).is_empty(), warns, "{line} {seconds}");
+        }
+    }
 }

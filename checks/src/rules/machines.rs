@@ -2,13 +2,28 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Code, Facts, Finding, MachineFacts, MachineFault, Subject};
+use kafka_config::controller_config::keys;
+use kafka_config::kraft_mode::{PluginClass, TargetRelease};
+
+use crate::{Code, Facts, Finding, LoggingFile, MachineFacts, MachineFault, Subject};
 
 /// Kerberos allows five minutes, and a new certificate is refused by a clock that is behind.
 const SKEW_MAX_SECONDS: u64 = 60;
 
 /// With less a metadata log can't grow by a segment, and the server stops.
 const FREE_MIB_MIN: u64 = 1024;
+
+/// Releases with faults that hit a cluster which comes from ZooKeeper, or its older clients.
+const FAULTY_RELEASES: [(&[&str], &str); 2] = [
+    (
+        &["4.0.0"],
+        "it refuses JoinGroup versions 0 and 1, which kafka-go needs, and librdkafka before 2.11 for Kerberos (KAFKA-19444)",
+    ),
+    (
+        &["4.0.0", "4.0.1", "4.0.2", "4.1.0", "4.1.1", "4.1.2", "4.2.0"],
+        "it refuses every change of the configs of a topic that has one which Kafka 4 has dropped (KAFKA-19851)",
+    ),
+];
 
 fn subject(machine: &MachineFacts) -> Subject {
     match machine.broker {
@@ -38,6 +53,11 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
             format!("the new release refuses the file for KRaft mode: {why}"),
             "change that in the broker's present file, or for a controller under [settings] in zk2kraft.toml"
                 .to_owned(),
+        ),
+        MachineFault::MissingClass(PluginClass { name, setting, .. }, why) => (
+            Code::ClassMissing,
+            format!("the new release can't load {name}, which {setting} names: {why}"),
+            "put its jar, built for that release, into `libs` there".to_owned(),
         ),
         MachineFault::Overridden(key) => (
             Code::BrokerConfigRefused,
@@ -96,15 +116,48 @@ pub(super) fn other_releases(facts: &Facts) -> Vec<Finding> {
     let line =
         |machine: &MachineFacts| Some(machine.release.as_ref()?.split('.').take(2).collect::<Vec<_>>().join("."));
     let lines: BTreeSet<_> = facts.machines.iter().filter_map(line).collect();
-    let finding = |machine| {
-        let own = line(machine).filter(|own| lines.len() > 1 || own != "3.9" && !own.starts_with("4."))?;
-        let cause = format!("the folder of brokers.release has Kafka {own}");
-        Some(Finding::new(
-            Code::MachineUnfit,
-            subject(machine),
-            cause,
-            "unpack the same release on every machine: 3.9, or any 4.x",
-        ))
+    let finding = |machine: &MachineFacts| {
+        let remedy = match TargetRelease::of_version(machine.release.as_ref()?).filter(|_| lines.len() == 1) {
+            Some(release) if release == facts.controllers.target => return None,
+            Some(release) => {
+                format!("write \"{}\" = \"{release}\" under [settings] in zk2kraft.toml", keys::TARGET_RELEASE)
+            }
+            None => "unpack the same release on every machine: 3.9, or any 4.x".to_owned(),
+        };
+        let cause = format!("the folder of brokers.release has Kafka {}", line(machine)?);
+        Some(Finding::new(Code::MachineUnfit, subject(machine), cause, remedy))
+    };
+    facts.machines.iter().filter_map(finding).collect()
+}
+
+pub(super) fn faulty_releases(facts: &Facts) -> Vec<Finding> {
+    let releases: BTreeSet<_> = facts.machines.iter().filter_map(|it| it.release.as_deref()).collect();
+    let faults = FAULTY_RELEASES.iter().flat_map(|(faulty, cause)| {
+        releases.iter().filter(|release| faulty.contains(release)).map(move |release| (release, cause))
+    });
+    let finding = |(release, cause): (_, &&str)| {
+        Finding::new(Code::ReleaseFault, Subject::Other(format!("Kafka {release}")), *cause, "take 4.2.1 or later")
+    };
+    faults.map(finding).collect()
+}
+
+/// Kafka 4 has Log4j 2 (KIP-653).
+pub(super) fn logging_files(facts: &Facts) -> Vec<Finding> {
+    let finding = |machine: &MachineFacts| {
+        let (cause, remedy) = match machine.logging_file.as_ref()? {
+            LoggingFile::OfRelease(path) => (
+                format!("the new release does not read {path}, but the file in its own folder"),
+                "if you have changed the old one, change the new one too",
+            ),
+            LoggingFile::Named(_) if facts.controllers.target == TargetRelease::Kafka3_9 => return None,
+            LoggingFile::Named(path) => (
+                format!(
+                    "Kafka 4 has Log4j 2, which reads {path} only as far as its bridge for Log4j 1 goes, without KafkaLog4jAppender"
+                ),
+                "look at the first broker's logs; or convert the file, and name it with -Dlog4j2.configurationFile in KAFKA_LOG4J_OPTS",
+            ),
+        };
+        Some(Finding::new(Code::LoggingChanges, subject(machine), cause, remedy))
     };
     facts.machines.iter().filter_map(finding).collect()
 }
@@ -125,7 +178,8 @@ mod tests {
         let with_release = |release: &str| MachineFacts { release: Some(release.into()), ..sound.clone() };
         for (machines, named, refused) in [
             (vec![sound.clone(), with_release("4.4.1")], None, false),
-            (vec![with_release("3.9.2")], None, false),
+            (vec![with_release("3.9.2")], Some(Code::MachineUnfit), true),
+            (vec![with_release("4.0.0")], Some(Code::ReleaseFault), false),
             (vec![with_release("3.8.1")], Some(Code::MachineUnfit), true),
             (vec![sound.clone(), with_release("4.3.0")], Some(Code::MachineUnfit), true),
             (vec![MachineFacts { free_mib: Some(1023), ..sound.clone() }], Some(Code::MachineUnfit), true),
@@ -133,7 +187,8 @@ mod tests {
             (vec![sound.clone().with(MachineFault::ClosedPort("c:1".into()))], Some(Code::PortClosed), true),
         ] {
             let facts = Facts { machines, ..Facts::default() };
-            assert_eq!(check_all(&facts).first().map(|it| it.code), named, "{:?}", facts.machines);
+            let first = check_all(&facts).into_iter().find(|it| it.code != Code::MonitoringChanges);
+            assert_eq!(first.map(|it| it.code), named, "{:?}", facts.machines);
             assert_eq!(!check(Stage::Restart, &facts).is_empty(), refused, "{:?}", facts.machines);
         }
     }

@@ -2,10 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kafka_config::definitions::Reason;
 use kafka_config::is_password_key;
-use kafka_config::kraft_mode::in_metadata::{Translated, all_translated, resource as resource_text};
+use kafka_config::kraft_mode::TargetRelease;
+use kafka_config::kraft_mode::changed_defaults::{JMX_REPORTER, METRIC_REPORTERS};
+use kafka_config::kraft_mode::in_metadata::{Translated, all_translated, check_for_kafka_4, resource as resource_text};
 use metadata_core::id::NodeId;
-use metadata_core::image::{ConfigResourceType, PartitionRegistration};
+use metadata_core::image::{ConfigResourceType, MetadataImage, PartitionRegistration};
+use metadata_core::record::ConfigRecord;
 
 use crate::{BrokerMode, Code, Facts, Finding, Subject, without_spare_replica};
 
@@ -145,34 +149,78 @@ pub(super) fn dynamic_configs(facts: &Facts) -> Vec<Finding> {
     found
 }
 
-/// Kafka 4 ignores some configs, and refuses to start with others.
-pub(super) fn configs_for_kafka_4(facts: &Facts) -> Vec<Finding> {
-    let mut found = Vec::new();
-    for Translated { was, becomes, change } in facts.image.iter().flat_map(all_translated) {
+/// The metadata, if its configs have to suit Kafka 4.
+fn image_for_kafka_4(facts: &Facts) -> Option<&MetadataImage> {
+    facts.image.as_ref().filter(|_| facts.controllers.target == TargetRelease::Kafka4)
+}
+
+pub(super) fn ignored_configs(facts: &Facts) -> Vec<Finding> {
+    let finding = |Translated { was, becomes, change }| {
         let name = &was.name;
-        let (code, cause, remedy) = match becomes.as_slice() {
-            // Only the value changes, because Kafka 4 refuses the present one.
-            [least] if least.name == *name => {
-                let least = least.value.as_deref().unwrap_or_default();
-                let cause = format!("{name} is below {least}, with which Kafka 4 brokers refuse to start");
-                (Code::TopicConfigRefused, cause, format!("set it to {least} or more with kafka-configs.sh"))
-            }
-            [] => (Code::ConfigGone, format!("Kafka 4 ignores {name}: {}", change.what), String::new()),
-            renamed => {
-                let names: Vec<_> = renamed.iter().map(|it| it.name.as_str()).collect();
-                let cause = format!("Kafka 4 ignores {name}, and has several configs in its place");
-                let remedy = format!("set {} to the same value with kafka-configs.sh", names.join(" and "));
-                (Code::ConfigGone, cause, remedy)
-            }
+        let names: Vec<_> = becomes.iter().map(|it: &ConfigRecord| it.name.as_str()).collect();
+        // Afterwards kafka-configs.sh refuses that, because brokers of Kafka 4 don't show the config.
+        let delete = "for a Kafka before 4.2.1, which refuses to change other configs beside it, delete it before the first restart";
+        let (cause, remedy) = match names.as_slice() {
+            // Only the value changes, which is for `refused_configs`.
+            [same] if same == name => return None,
+            [] => (format!("Kafka 4 ignores {name}: {}", change.what), delete.to_owned()),
+            renamed => (
+                format!("Kafka 4 ignores {name}, and has several configs in its place"),
+                format!("before the first restart, set {} to the same value; {delete}", renamed.join(" and ")),
+            ),
         };
-        found.push(Finding::new(
-            code,
-            with_configs(ConfigResourceType::from_code(was.resource_type), &was.resource_name),
-            cause,
-            remedy,
-        ));
+        let subject = with_configs(ConfigResourceType::from_code(was.resource_type), &was.resource_name);
+        Some(Finding::new(Code::ConfigGone, subject, cause, remedy))
+    };
+    image_for_kafka_4(facts).into_iter().flat_map(all_translated).filter_map(finding).collect()
+}
+
+/// Brokers in ZooKeeper mode accept these until the last one is restarted.
+pub(super) fn refused_configs(facts: &Facts) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for (resource, entries) in image_for_kafka_4(facts).into_iter().flat_map(MetadataImage::configs) {
+        let kind = resource.resource_type;
+        for (name, value) in &entries.0 {
+            if let Err(Reason::Conflict { conflict, remedy }) = check_for_kafka_4(kind, name, value) {
+                let remedy = format!("{remedy}, with kafka-configs.sh");
+                found.push(Finding::new(
+                    Code::TopicConfigRefused,
+                    with_configs(kind, &resource.name),
+                    conflict,
+                    remedy,
+                ));
+            }
+        }
     }
     found
+}
+
+pub(super) fn reserved_topic(facts: &Facts) -> Vec<Finding> {
+    const NAME: &str = "__cluster_metadata";
+    let topic = facts.image.as_ref().and_then(|image| image.topics().id(NAME));
+    let cause =
+        "brokers in KRaft mode keep their metadata under that name, and don't start beside a replica of this topic";
+    let remedy = "copy its messages to a topic of another name, move its clients there, and only then delete it with kafka-topics.sh";
+    topic
+        .map(|_| Finding::new(Code::TopicNameReserved, Subject::Topic(NAME.to_owned()), cause, remedy))
+        .into_iter()
+        .collect()
+}
+
+/// A dynamic list replaces the one in the file, to which JmxReporter is added.
+pub(super) fn dynamic_reporters(facts: &Facts) -> Vec<Finding> {
+    let configs = image_for_kafka_4(facts).into_iter().flat_map(MetadataImage::configs);
+    let lacking = configs.filter(|(resource, entries)| {
+        resource.resource_type == ConfigResourceType::Broker
+            && entries.0.get(METRIC_REPORTERS).is_some_and(|list| !list.contains(JMX_REPORTER))
+    });
+    let cause =
+        format!("the dynamic {METRIC_REPORTERS} lacks JmxReporter, so Kafka 4 would not publish many metrics over JMX");
+    let remedy =
+        format!("add {JMX_REPORTER} with kafka-configs.sh, and put the jars of the others into the new release");
+    lacking
+        .map(|(it, _)| Finding::new(Code::ReporterMissing, with_configs(it.resource_type, &it.name), &cause, &remedy))
+        .collect()
 }
 
 /// What has these configs.
@@ -188,7 +236,7 @@ fn with_configs(kind: ConfigResourceType, name: &str) -> Subject {
 mod tests {
     use broker_service::channel::BrokerSettings;
     use metadata_core::id::{Position, TimestampMs, TopicId};
-    use metadata_core::image::{MetadataDelta, MetadataImage};
+    use metadata_core::image::MetadataDelta;
     use metadata_core::record::{PartitionRecord, TopicRecord};
     use metadata_core::uuid::Uuid;
 
@@ -242,6 +290,39 @@ mod tests {
             for (group, (whom, why, brokers)) in groups.iter().zip(expected) {
                 assert_eq!(group.whom(), *whom);
                 assert!(group.cause.starts_with(why) && group.cause.ends_with(brokers), "{}", group.cause);
+            }
+        }
+    }
+
+    #[test]
+    fn what_would_keep_the_target_release_from_starting_stops_a_restart() {
+        use ConfigResourceType::{Broker, Topic};
+        let config = |kind: ConfigResourceType, name: &str, value: &str| ConfigRecord {
+            resource_type: kind.code(),
+            resource_name: "1".to_owned(),
+            name: name.to_owned(),
+            value: Some(value.to_owned()),
+            ..ConfigRecord::default()
+        };
+        let topic_id = TopicId(Uuid::from_u64_pair(1, 1));
+        let reserved = TopicRecord { name: "__cluster_metadata".into(), topic_id, ..TopicRecord::default() };
+        let (refused, named) = (Some(Code::TopicConfigRefused), Some(Code::TopicNameReserved));
+        for (record, with_4, with_3_9) in [
+            (config(Topic, "segment.bytes", "1048575").into(), refused, None),
+            (config(Topic, "segment.bytes", "1048576").into(), None, None),
+            (config(Broker, "log.segment.bytes", "14").into(), refused, None),
+            (reserved.into(), named, named),
+        ] {
+            let mut delta = MetadataDelta::new(&MetadataImage::empty());
+            delta.replay(&record).unwrap();
+            let mut facts = Facts { image: Some(delta.apply(Position::START, TimestampMs(0))), ..Facts::default() };
+            for (target, expected) in [(TargetRelease::Kafka4, with_4), (TargetRelease::Kafka3_9, with_3_9)] {
+                facts.controllers.target = target;
+                assert_eq!(
+                    crate::check(crate::Stage::Restart, &facts).first().map(|it| it.code),
+                    expected,
+                    "{record:?}"
+                );
             }
         }
     }

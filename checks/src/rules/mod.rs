@@ -3,14 +3,17 @@
 mod broker_files;
 mod broker_settings;
 mod brokers;
+mod clients;
 mod controllers;
 mod machines;
 mod metadata;
+mod neighbours;
 mod shared_settings;
 mod zookeeper;
 
 pub use self::broker_files::HOW_TO_RESTORE;
-use crate::{Facts, Finding};
+pub use self::clients::OLDEST_VERSIONS;
+use crate::{Code, Facts, Finding};
 
 /// A moment at which a step checks the cluster again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +62,10 @@ const RULES: &[(Rule, &[Stage])] = {
         (zookeeper::migration_traces, &[]),
         (zookeeper::odd_registrations, &[]),
         (zookeeper::uncopied_znodes, &[]),
-        (zookeeper::other_users, &[]),
+        (neighbours::zookeeper_users, &[]),
+        (neighbours::monitors, &[]),
+        (clients::old_clients, &[Restart]),
+        (clients::unknown_clients, &[Restart]),
         (brokers::other_registered_protocols, &[Start]),
         (brokers::unknown_settings, &[Takeover, InCharge]),
         (brokers::unreachable_listeners, &[]),
@@ -73,12 +79,18 @@ const RULES: &[(Rule, &[Stage])] = {
         (metadata::unhealthy_partitions, &[Report]),
         (metadata::too_few_replicas, &[Report]),
         (metadata::dynamic_configs, &[Report]),
-        (metadata::configs_for_kafka_4, &[HandOver, Report]),
+        (metadata::ignored_configs, &[HandOver, Report]),
+        (metadata::refused_configs, &[Restart, HandOver, Report]),
+        (metadata::reserved_topic, &[Restart, Report]),
+        (metadata::dynamic_reporters, &[Report]),
         (broker_files::log_directories, &[Report]),
         (broker_files::unconvertible_settings, &[Report]),
+        (broker_files::shorter_sessions, &[]),
         (machines::faults, &[Restart]),
         (machines::full_disks, &[Restart]),
         (machines::other_releases, &[Restart]),
+        (machines::faulty_releases, &[]),
+        (machines::logging_files, &[]),
         (machines::skewed_clocks, &[]),
     ]
 };
@@ -96,6 +108,7 @@ pub fn check(stage: Stage, facts: &Facts) -> Vec<Finding> {
 fn apply(facts: &Facts, is_due: impl Fn(&[Stage]) -> bool) -> Vec<Finding> {
     let mut found: Vec<_> =
         RULES.iter().filter(|(_, stages)| is_due(stages)).flat_map(|(rule, _)| rule(facts)).collect();
+    found.retain(|it| !(Code::ACCEPTABLE.contains(&it.code) && facts.accepted.contains(&it.code)));
     found.sort_unstable();
     found.dedup();
     found

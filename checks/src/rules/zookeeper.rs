@@ -130,18 +130,3 @@ pub(super) fn uncopied_znodes(Facts { zookeeper, .. }: &Facts) -> Vec<Finding> {
     }));
     found
 }
-
-/// Other users of this ZooKeeper, which can't work without it.
-pub(super) fn other_users(Facts { zookeeper, .. }: &Facts) -> Vec<Finding> {
-    let others = zookeeper.foreign_znodes.iter().map(|path| {
-        let cause = "not Kafka's, so another program uses this ZooKeeper";
-        let remedy = "find out which one before you shut ZooKeeper down";
-        Finding::new(Code::ZookeeperShared, Subject::Znode(path.clone()), cause, remedy)
-    });
-    let groups = zookeeper.old_consumers.iter().map(|group| {
-        let cause = "consumers from before Kafka 0.9 have stored their offsets there, and can't work without ZooKeeper";
-        let group = Subject::Znode(format!("/consumers/{group}"));
-        Finding::new(Code::OldConsumers, group, cause, "if they still run, replace them first")
-    });
-    others.chain(groups).collect()
-}

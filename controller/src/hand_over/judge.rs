@@ -74,7 +74,12 @@ fn brokers(image: &MetadataImage, judgement: &mut Judgement) {
     if there == 0 {
         judgement.notes.push("no broker is running, so the controllers' settings were not compared".to_owned());
     }
-    judgement.notes.extend(named(fenced).map(|who| format!("{who} fenced: no heartbeat was received lately")));
+    judgement.notes.extend(named(fenced).map(|who| {
+        format!(
+            "{who} fenced: no heartbeat was received lately. Remove one that has left for good with `kafka-cluster.sh unregister`, \
+             because metadata.version can't be raised beyond the release that it ran last"
+        )
+    }));
     let unregistered = image.topics().tally().brokers().filter(|id| image.cluster().broker(*id).is_none());
     let unregistered = named(unregistered.map(|id| format!("broker {id}")).collect());
     judgement.notes.extend(unregistered.map(|who| format!("{who} assigned replicas, but not registered")));

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use checks::{Finding, grouped};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 use migration::State;
 use tokio::time::Instant;
 
 use super::Controller;
-use crate::failure::{Action, Failure, blocking};
+use crate::failure::{Action, Failure, blocking, refuse};
 use crate::hand_over::KAFKA_PROPERTIES;
 use crate::quorum::lead;
 use crate::report::refusal::reasons_of;
@@ -50,7 +51,9 @@ impl Controller {
         let turned_away = self.service().map(|service| service.turned_away()).unwrap_or_default();
         let turned_away = turned_away.iter().filter(|(id, _)| report.away.contains(&id.0));
         let reasons: Vec<_> = turned_away.map(|(id, refusal)| format!("broker {id} {refusal}")).collect();
-        report = report.waiting_also_for(reasons);
+        let start_blockers = self.describe_restart_blockers();
+        report = report.waiting_also_for(reasons).waiting_also_for(start_blockers.clone());
+        report.start_blockers = start_blockers;
         report.permitted = self.permits.holders(Instant::now(), |id| report.in_kraft_mode.contains(&id));
         let Some(restarts) = &self.restarts else { return Ok(report) };
         report.down = report.away.iter().copied().filter(|id| restarts.is_down(NodeId(*id))).collect();
@@ -61,6 +64,18 @@ impl Controller {
             restarts.accept_loss(&image).await;
         }
         Ok(report.answering(restarts.answering(&image).await).retaining(restarts.compare_end_offsets(&image).await))
+    }
+
+    /// A line for each cause.
+    pub(super) fn describe_restart_blockers(&self) -> Vec<String> {
+        grouped(&self.find_restart_blockers())
+            .iter()
+            .map(|it| format!("{}: {}: {}", it.whom(), it.cause, it.remedy))
+            .collect()
+    }
+
+    fn find_restart_blockers(&self) -> Vec<Finding> {
+        self.settings_check.iter().flat_map(|it| it.find_restart_blockers(&self.log.image())).collect()
     }
 
     /// Looks at a broker that is about to be restarted, and remembers how its listeners answer, and its end offsets.
@@ -99,6 +114,8 @@ impl Controller {
         if self.permits.renew(&brokers, &ask()) {
             return Ok(());
         }
+        // This holds for a broker that is down too, which need not wait for anything else.
+        refuse(&self.find_restart_blockers(), "no broker may be started in KRaft mode yet")?;
         let roll = self.roll(&RollQuestion { at_once: brokers.len(), ..question }).await?;
         roll.check_permit(&brokers, at_once, by)?;
         let are_down = brokers.iter().all(|id| roll.down.contains(id));

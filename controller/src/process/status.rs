@@ -236,6 +236,7 @@ impl Controller {
         differences.retain(|difference| !warnings.iter().any(|warning| warning.contains(difference)));
         warnings.extend(differences);
         warnings.extend(self.settings_check.iter().flat_map(|it| it.objections()));
+        warnings.extend(self.describe_restart_blockers());
         warnings
     }
 }

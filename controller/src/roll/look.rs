@@ -90,6 +90,8 @@ pub struct RollReport {
     /// Restarted brokers, and their listeners that answer clients as they did before. Missing are brokers whose
     /// listeners this controller has not tried before the restart.
     pub as_before: BTreeMap<i32, Vec<String>>,
+    /// What the metadata has that keeps a broker from starting in KRaft mode, a sentence for each cause. They are in `waiting_for`, too.
+    pub start_blockers: Vec<String>,
     /// What clients of restarted brokers can't do any more, a sentence for each listener. They are in `waiting_for`, too.
     pub worse: Vec<String>,
     /// Listeners of restarted brokers with another certificate than before, a sentence for each.

@@ -42,6 +42,10 @@ pub const CLIENT_PREFIX: &str = "zk2kraft.client.";
 pub const METRICS_LISTENER: &str = "zk2kraft.metrics.listener";
 /// The metadata version of a new log.
 pub const METADATA_VERSION: &str = "zk2kraft.metadata.version";
+/// The release that the brokers will run in KRaft mode: `3.9`, or by default `4`.
+pub const TARGET_RELEASE: &str = "zk2kraft.target.release";
+/// How long a broker in KRaft mode may be silent until it loses its partitions, in milliseconds.
+pub const BROKER_SESSION: &str = "broker.session.timeout.ms";
 /// The share of ZooKeeper's topics that a full sync may delete.
 pub const DELETED_TOPICS_SHARE: &str = "zk2kraft.max.deleted.topics.share";
 /// The path of a copy of any broker's file.
@@ -50,7 +54,7 @@ pub const BROKER_FILE: &str = "zk2kraft.brokers.config";
 pub const BROKER_PROTOCOL_VERSION: &str = "zk2kraft.brokers.inter.broker.protocol.version";
 
 /// Our keys, except for those that only have a prefix in common.
-pub const OURS: [&str; 13] = [
+pub const OURS: [&str; 14] = [
     FIREWALLED_LISTENERS,
     PEER_VOTERS,
     PEER_LISTENER,
@@ -59,6 +63,7 @@ pub const OURS: [&str; 13] = [
     PEER_TRUSTSTORE,
     METRICS_LISTENER,
     METADATA_VERSION,
+    TARGET_RELEASE,
     DELETED_TOPICS_SHARE,
     BROKER_FILE,
     BROKER_PROTOCOL_VERSION,

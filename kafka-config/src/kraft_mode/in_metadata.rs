@@ -8,6 +8,23 @@ use metadata_core::image::{ConfigResourceType, MetadataImage};
 use metadata_core::record::ConfigRecord;
 
 use super::SEGMENT_BYTES_MIN;
+use crate::definitions::Reason;
+
+/// Whether brokers of Kafka 4 start if a topic or a broker has this config, given that Kafka 3.9 accepts it.
+///
+/// # Errors
+/// Why they don't.
+pub fn check_for_kafka_4(kind: ConfigResourceType, name: &str, value: &str) -> Result<(), Reason> {
+    let is_limited = matches!(
+        (kind, name),
+        (ConfigResourceType::Topic, "segment.bytes") | (ConfigResourceType::Broker, "log.segment.bytes")
+    );
+    if is_limited && value.trim().parse().is_ok_and(|bytes: i64| bytes < SEGMENT_BYTES_MIN) {
+        let conflict = format!("{name} is below {SEGMENT_BYTES_MIN}, with which Kafka 4 brokers refuse to start");
+        return Err(Reason::Conflict { conflict, remedy: "set it to that, or more" });
+    }
+    Ok(())
+}
 
 /// How a config was changed instead of being copied.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,8 +87,10 @@ pub fn translate(record: ConfigRecord, is_set: impl Fn(&str) -> bool) -> (Vec<Co
             (names.into_iter().map(|name| ConfigRecord { name, ..record.clone() }).collect(), change)
         }
         "segment.bytes" => {
-            let value = record.value.as_deref().and_then(|value| value.trim().parse::<i64>().ok());
-            let Some(value) = value.filter(|value| *value < SEGMENT_BYTES_MIN) else { return (vec![record], None) };
+            let value = record.value.as_deref().map_or("", str::trim);
+            if check_for_kafka_4(kind, &record.name, value).is_ok() {
+                return (vec![record], None);
+            }
             let change = change(false, format!("raised from {value} to {SEGMENT_BYTES_MIN}, the minimum in Kafka 4.x"));
             (vec![ConfigRecord { value: Some(SEGMENT_BYTES_MIN.to_string()), ..record }], change)
         }

@@ -1,19 +1,24 @@
 //! How a broker's configuration, and the configs in the metadata, change when the cluster leaves ZooKeeper.
 //!
 //! - [`removed`]: settings that are no longer accepted, and their replacements;
+//! - [`changed_defaults`]: settings whose default has changed, and the lines that keep the old one;
 //! - [`BrokerConfig::as_broker`] and [`BrokerConfig::as_controller`]: whole configurations, for a cluster that is
 //!   stopped while it is converted to KRaft; the next one builds on them;
 //! - [`in_kraft_mode`]: a broker's configuration when controllers are running already and theirs shows how to reach
 //!   them;
 //! - [`needed_at_start`]: dynamic configs that a broker must also have in its file;
 //! - [`refusals`]: why a broker would not start with the result;
+//! - [`list_plugins`]: the classes that it needs for that;
 //! - [`in_metadata`]: the configs of topics and brokers in the metadata.
 
 mod at_start;
+pub mod changed_defaults;
 pub mod in_metadata;
 mod oauth;
+mod plugins;
 pub mod removed;
 mod startable;
+mod target;
 mod with_controllers;
 
 use std::path::PathBuf;
@@ -22,8 +27,10 @@ use metadata_core::id::NodeId;
 
 pub use self::at_start::needed_at_start;
 pub use self::oauth::allowed_urls_option;
+pub use self::plugins::{PluginClass, list_plugins};
 use self::removed::advice;
 pub use self::startable::refusals;
+pub use self::target::TargetRelease;
 pub use self::with_controllers::in_kraft_mode;
 use crate::cluster_settings::{Role, role_of};
 use crate::definitions::{ConfigDefs, ConfigType};
@@ -68,6 +75,7 @@ impl BrokerConfig {
     pub fn as_broker(&self, id: NodeId, quorum: &Quorum) -> Properties {
         let mut broker = Properties::new().with("process.roles", "broker").with("node.id", id);
         self.keep(&mut broker);
+        self.keep_defaults(&mut broker);
         self.shared(&mut broker, quorum);
         broker
     }
@@ -105,10 +113,10 @@ impl BrokerConfig {
     /// `new`, with [`PASSWORD`] in place of each secret that this file does not have. Kafka accepts that if it accepts `new`, because
     /// it does not look into passwords when it reads a file. A setting that Kafka does not know may be a plug-in's secret.
     pub fn without_new_secrets(&self, new: &Properties) -> Properties {
-        let is_known = |key: &str, value: &str| self.written.get(key) == Some(value);
+        let is_known = |value: &str| self.written.iter().any(|(_, it)| it == value);
         let may_be_secret = |key: &str| is_secret(key) || ConfigDefs::broker().meant_by(key).is_none();
         new.iter().fold(Properties::new(), |all, (key, value)| {
-            all.with(key, if may_be_secret(key) && !is_known(key, value) { PASSWORD } else { value })
+            all.with(key, if may_be_secret(key) && !is_known(value) { PASSWORD } else { value })
         })
     }
 
@@ -197,6 +205,10 @@ impl BrokerConfig {
                 (_, None) => target.set(key, oauth::with_current_handler(without_leftovers(key, value))),
                 ("authorizer.class.name", Some(_)) => target.set(key, STANDARD_AUTHORIZER),
                 ("delegation.token.master.key", Some(_)) => target.set("delegation.token.secret.key", value),
+                ("metrics.jmx.blacklist" | "metrics.jmx.whitelist", Some(advice)) => {
+                    let unset = advice.replacement.filter(|name| self.written.get(name).is_none());
+                    unset.into_iter().for_each(|name| target.set(&name, value));
+                }
                 ("log.segment.bytes", Some(_)) => target.set(key, SEGMENT_BYTES_MIN),
                 ("log.message.timestamp.difference.max.ms", Some(_)) => {
                     for side in ["before", "after"] {

@@ -27,12 +27,13 @@ const fn removed(name: &'static str, replacement: Option<&'static str>, why: &'s
 }
 
 /// Every such setting. The first match applies.
-pub const REMOVED: [Removed; 31] = [
+pub const REMOVED: [Removed; 34] = [
     removed("broker.id", Some("node.id"), "brokers and controllers share one id space"),
     removed("broker.id.generation.enable", Some("node.id"), "ids are always configured, never generated"),
     removed("reserved.broker.max.id", None, "there are no generated ids"),
     removed("zookeeper.metadata.migration.*", None, "there is no longer a ZooKeeper to migrate from"),
     removed("zookeeper.connect", Some("controller.quorum.voters"), "the controllers replace ZooKeeper"),
+    removed("zookeeper.session.timeout.ms", None, "broker.session.timeout.ms in the controllers' file takes its place"),
     removed("zookeeper.*", None, "the controllers replace ZooKeeper"),
     removed(
         "control.plane.listener.name",
@@ -67,6 +68,8 @@ pub const REMOVED: [Removed; 31] = [
         Some("metric.reporters"),
         "JmxReporter is enabled unless metric.reporters omits it",
     ),
+    removed("metrics.jmx.blacklist", Some("metrics.jmx.exclude"), "it was renamed"),
+    removed("metrics.jmx.whitelist", Some("metrics.jmx.include"), "it was renamed"),
     removed("alter.config.policy.kraft.compatibility.enable", None, "policies see what KRaft gives them"),
     removed(
         "eligible.leader.replicas.enable",

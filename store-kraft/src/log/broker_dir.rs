@@ -11,7 +11,7 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{DirectoryId, NodeId, PartitionId, TopicId};
 use metadata_core::uuid::Uuid;
 
-use super::layout::{META_PROPERTIES, PARTITION_DIR};
+use super::layout::{META_PROPERTIES, METADATA_TOPIC_ID, PARTITION_DIR};
 use super::lock::DirectoryLock;
 use super::properties::{MetaProperties, MetaPropertiesVersion};
 use crate::disk::{Disk, During};
@@ -73,7 +73,7 @@ impl BrokerDir {
             let entry = entry.during("list", path)?;
             let name = entry.file_name().to_string_lossy().into_owned();
             if entry.path().is_dir() {
-                let is_replica = name != PARTITION_DIR && replica_of(&name).is_some();
+                let is_replica = replica_of(&name).is_some();
                 let topic_id = if is_replica { read_topic_id(&entry.path().join(PARTITION_METADATA))? } else { None };
                 directories.push((name, topic_id));
             }
@@ -99,7 +99,7 @@ impl BrokerDir {
             has_metadata_log: false,
         };
         for (name, topic_id) in directories {
-            if name == PARTITION_DIR {
+            if name == PARTITION_DIR && is_of_metadata_topic(topic_id) {
                 dir.has_metadata_log = true;
             } else if MARKS.iter().any(|mark| name.ends_with(mark)) {
                 dir.marked.push(name.to_owned());
@@ -116,6 +116,24 @@ impl BrokerDir {
     pub fn is_unused(&self) -> bool {
         self.properties.is_none() && self.replicas.is_empty() && self.marked.is_empty() && !self.has_metadata_log
     }
+}
+
+/// Whether a directory `__cluster_metadata-0` exists, and is known to be a metadata log. On ZooKeeper a user's topic may have that name.
+pub fn is_metadata_log(directory: &Path) -> bool {
+    let is_segment = |file: &fs::DirEntry| file.path().extension().is_some_and(|it| it == "log");
+    match (read_topic_id(&directory.join(PARTITION_METADATA)), fs::read_dir(directory)) {
+        // A metadata log gets its id before its first record, and a replica from before Kafka 2.8 has none.
+        (Ok(None), Ok(files)) => {
+            files.flatten().filter(is_segment).all(|it| it.metadata().is_ok_and(|it| it.len() == 0))
+        }
+        (Ok(id), Ok(_)) => is_of_metadata_topic(id),
+        _ => false,
+    }
+}
+
+/// A broker that has only begun a metadata log has not written its id yet.
+fn is_of_metadata_topic(id: Option<TopicId>) -> bool {
+    id.is_none_or(|id| id == TopicId(METADATA_TOPIC_ID))
 }
 
 /// Topic and partition from a directory's name: for example, `a-b-7` is partition 7 of `a-b`.
@@ -224,6 +242,13 @@ mod tests {
         assert_eq!((version, properties.node_id), (MetaPropertiesVersion::V0, NodeId(1)));
         fs::create_dir(dir.path().join(PARTITION_DIR)).unwrap();
         assert!(BrokerDir::look(dir.path()).unwrap().has_metadata_log);
+        assert!(is_metadata_log(&dir.path().join(PARTITION_DIR)));
+        fs::write(dir.path().join(PARTITION_DIR).join("0.log"), "messages").unwrap();
+        assert!(!is_metadata_log(&dir.path().join(PARTITION_DIR)));
+        write_topic_id(dir.path(), PARTITION_DIR, topic_id).unwrap();
+        let with_users_topic = BrokerDir::look(dir.path()).unwrap();
+        assert!(!with_users_topic.has_metadata_log && !is_metadata_log(&dir.path().join(PARTITION_DIR)));
+        assert_eq!(with_users_topic.replicas[0], replica("__cluster_metadata", 0, Some(topic_id)));
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub(crate) const LOST_AND_FOUND: &str = "lost+found";
 /// The suffixes of files that are being written. A file gets its final name once it is complete.
 pub(crate) const UNFINISHED: [&str; 2] = [".part", ".tmp"];
 /// Kafka's id of the metadata topic (`Uuid.METADATA_TOPIC_ID`).
-const METADATA_TOPIC_ID: Uuid = Uuid::from_u64_pair(0, 1);
+pub(super) const METADATA_TOPIC_ID: Uuid = Uuid::from_u64_pair(0, 1);
 
 /// The paths inside one data directory.
 #[derive(Debug, Clone)]

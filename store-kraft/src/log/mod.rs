@@ -29,7 +29,7 @@ pub(crate) mod snapshot;
 mod whole;
 pub(crate) mod writer;
 
-pub use broker_dir::{BACKUP, BrokerDir, ReplicaDir, convert, write_topic_id};
+pub use broker_dir::{BACKUP, BrokerDir, ReplicaDir, convert, is_metadata_log, write_topic_id};
 pub use damage::Damage;
 pub use dump::{Dump, DumpItem, DumpedBatch, DumpedRecord, RecordContent, UnknownRecord, Unreadable};
 pub use layout::SnapshotId;

@@ -129,6 +129,8 @@ public final class ForeignControllers {
         // Some tests wait 15 s for a silent broker to be fenced, and the broker's session starts again with each new
         // leader.
         if (COUNT > 1) properties.setProperty("broker.session.timeout.ms", "5000");
+        // The brokers are those of 3.9, and many tests have segments that Kafka 4 refuses.
+        properties.setProperty("zk2kraft.target.release", "3.9");
         Login.addTo(properties);
         // Some tests give the controller their brokers' settings.
         properties.keySet().removeIf(key -> key.toString().matches("broker\\.id|process\\.roles|metadata\\.log\\.dir|controller\\.listener\\.names|zookeeper\\..*"));

@@ -17,7 +17,7 @@ use super::wait::{REACTION_MAX, STEP_MAX, eventually, until};
 use super::zookeeper::ZooKeeper;
 use crate::interop::broker_mode::in_migration_mode;
 use crate::interop::lab::{failed, raise_metadata_version};
-use crate::kafka::{KafkaServer, Properties, Release, ServerSpec};
+use crate::kafka::{KafkaServer, LOCAL_JMX, Properties, Release, ServerSpec};
 
 /// How long a new leader may take until consumers get all of its messages: its followers must fetch once.
 const READABLE_WITHIN: Duration = Duration::from_secs(15);
@@ -31,6 +31,7 @@ pub(crate) struct Setup {
     brokers: i32,
     controllers: i32,
     log_dirs: usize,
+    has_jmx: bool,
     broker_settings: Properties,
     controller_settings: Properties,
 }
@@ -39,7 +40,7 @@ impl Setup {
     /// This many brokers, with ids from 0 and one log directory each, and one controller.
     pub(crate) fn brokers(brokers: i32) -> Self {
         let (broker_settings, controller_settings) = (Properties::new(), Properties::new());
-        Self { brokers, controllers: 1, log_dirs: 1, broker_settings, controller_settings }
+        Self { brokers, controllers: 1, log_dirs: 1, has_jmx: false, broker_settings, controller_settings }
             .setting("log.index.size.max.bytes", "65536")
     }
 
@@ -51,6 +52,11 @@ impl Setup {
     /// This many log directories for each broker.
     pub(crate) fn log_dirs(self, log_dirs: usize) -> Self {
         Self { log_dirs, ..self }
+    }
+
+    /// Brokers whose counts of requests `check` can read.
+    pub(crate) fn with_jmx(self) -> Self {
+        Self { has_jmx: true, ..self }
     }
 
     /// A line in the file of every broker.
@@ -93,7 +99,9 @@ impl<'a> Cluster<'a> {
         let zookeeper = ZooKeeper { server: run.lab.zookeeper().await? };
         let mut brokers = Vec::new();
         for id in 0..setup.brokers {
-            brokers.push(Broker::new(run, &zookeeper, id, setup.log_dirs, &setup.broker_settings).await?);
+            let mut broker = Broker::new(run, &zookeeper, id, setup.log_dirs, &setup.broker_settings).await?;
+            broker.java.extend(LOCAL_JMX.map(str::to_owned).into_iter().filter(|_| setup.has_jmx));
+            brokers.push(broker);
         }
         let controllers = Controllers::new(run, &zookeeper, setup.controllers, &setup.controller_settings).await?;
         let operator = Operator::new(run, controllers.folder.clone());
@@ -394,6 +402,8 @@ impl<'a> Cluster<'a> {
         let mut partitions = self.client.metadata(via).await.map_err(Failure::failed)?.partitions;
         // The controllers' own topics last only for seconds.
         partitions.retain(|it| !it.topic.starts_with(broker_service::decide::prompt::PROOF_TOPIC_PREFIX));
+        // Only brokers write to that one.
+        partitions.retain(|it| it.topic != "__consumer_offsets");
         let writes = partitions.iter().map(|it| self.client.write(via, &it.topic, it.partition, 1));
         let written = futures::future::join_all(writes).await;
         let refused: Vec<_> = written.into_iter().filter_map(Result::err).map(|it| it.to_string()).collect();

@@ -87,7 +87,12 @@ pub(crate) struct Machines<'a> {
 impl<'a> Machines<'a> {
     /// Makes a folder like that of Kafka's archive, because Maven has its jars but not its scripts.
     pub(crate) async fn new(run: &'a Run) -> Result<Self, Failure> {
-        let kafka = run.lab.kafka(Release::V4).await?;
+        Self::with_release(run, Release::V4).await
+    }
+
+    /// The same with another release than Kafka 4.
+    pub(crate) async fn with_release(run: &'a Run, release: Release) -> Result<Self, Failure> {
+        let kafka = run.lab.kafka(release).await?;
         let machines = Self {
             run,
             operator: Operator::with_migration_file(run),
@@ -199,9 +204,9 @@ impl<'a> Machines<'a> {
         match command {
             "stop_broker" if cluster.is_started(id) => cluster.stop(id).await?,
             "start_broker" | "start_old_broker" if !cluster.is_started(id) => {
-                let release = if command == "start_broker" { Release::V4 } else { Release::V3_9 };
+                let old = self.run.lab.kafka(Release::V3_9).await?;
                 *self.broker_starts.entry(id).or_default() += 1;
-                cluster.launch(id, &self.run.lab.kafka(release).await?, config)?;
+                cluster.launch(id, if command == "start_broker" { &self.kafka } else { &old }, config)?;
             }
             "start_controller" if self.ours.get_mut(&id).is_none_or(RunningCommand::has_ended) => {
                 self.ours.insert(id, self.operator.spawn(&["controller", &config.display().to_string()])?);

@@ -9,7 +9,7 @@ use store_zk::testkit::server::ZkServer;
 
 use super::controllers_login::{ControllersLogin, SUPER_USERS};
 use super::lab::{Lab, failed, port};
-use crate::kafka::{Kafka, KafkaServer, Properties, Release, ServerSpec};
+use crate::kafka::{Kafka, KafkaServer, LOCAL_JMX, Properties, Release, ServerSpec};
 
 /// The secret that encrypts passwords in ZooKeeper. It protects nothing.
 pub const PASSWORD_ENCODER_SECRET: &str = "encoders-secret";
@@ -32,6 +32,8 @@ pub struct ClusterSpec {
     pub extra: Properties,
     /// Whether brokers authenticate to ZooKeeper (SASL DIGEST-MD5) and protect their znodes.
     pub secure: bool,
+    /// Whether the brokers offer JMX on this machine.
+    pub has_jmx: bool,
     /// The security settings between brokers, if any.
     pub(super) login: ControllersLogin,
 }
@@ -66,7 +68,7 @@ impl ClusterSpec {
     pub fn new(kafka: &Kafka, brokers: i32) -> Self {
         let brokers = (0..brokers).collect();
         let (chroot, extra, login) = (String::new(), Properties::new(), ControllersLogin::default());
-        Self { kafka: kafka.clone(), brokers_of: None, brokers, chroot, extra, secure: false, login }
+        Self { kafka: kafka.clone(), brokers_of: None, brokers, chroot, extra, secure: false, has_jmx: false, login }
     }
 
     fn brokers_of(&self) -> &Kafka {
@@ -118,6 +120,7 @@ impl ZkModeCluster {
         let ports = Ports { plain: port()?, sasl: port()?, between: port()? };
         let properties = self.properties(id, ports);
         let mut spec = ServerSpec::new(self.spec.brokers_of(), format!("broker-{id}"), &self.folder, properties);
+        spec.java.extend(LOCAL_JMX.map(str::to_owned).into_iter().filter(|_| self.spec.has_jmx));
         if self.spec.secure {
             let jaas = self.folder.join(JAAS_FILE);
             spec.java.push(format!("-Djava.security.auth.login.config={}", jaas.display()));

@@ -8,6 +8,7 @@ mod agreement;
 mod boot;
 pub(crate) mod broker_mode;
 mod capture;
+mod clients;
 mod cluster;
 mod configurations;
 mod controllers_login;

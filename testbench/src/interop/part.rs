@@ -7,6 +7,7 @@ use controller::failure::{Failure, Fields};
 use serde::Serialize;
 use zk2kraft::wording::FailureText as _;
 
+use super::clients::CLIENTS;
 use super::faults::FAULTS;
 use super::hostile::ATTACKS;
 use super::{
@@ -17,6 +18,8 @@ use super::{
 /// A part of the tests with Kafka, in the order of a full run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Part {
+    /// Clients of several languages and ages fare in each stage as `check` has predicted
+    Clients,
     /// Brokers start in KRaft mode with configurations of all kinds, and clients can use their listeners as before
     Configurations,
     /// Kafka 3.9's own controller migrates the same ZooKeeper, and both logs have the same content
@@ -46,7 +49,7 @@ pub struct PartOptions {
     pub keep: Option<PathBuf>,
     /// The configurations to run, by name; all if there are none.
     pub configurations: Vec<String>,
-    /// The options of `faults` and `hostile`.
+    /// The options of `clients`, `faults` and `hostile`.
     pub scenarios: ScenarioOptions,
     /// The runs of `online`, in order.
     pub online: Vec<OnlineOptions>,
@@ -94,6 +97,7 @@ impl Part {
     /// The name on the command line and in reports.
     pub fn name(self) -> &'static str {
         match self {
+            Self::Clients => "clients",
             Self::Configurations => "configurations",
             Self::Differential => "differential",
             Self::Faults => "faults",
@@ -112,6 +116,7 @@ impl Part {
     /// The part has no scenario of such a name, or the program is not a file.
     pub fn check(self, scenarios: &ScenarioOptions) -> Result<(), Failure> {
         match self {
+            Self::Clients => CLIENTS.check(scenarios),
             Self::Faults => FAULTS.check(scenarios),
             Self::Hostile => ATTACKS.check(scenarios),
             _ => Ok(()),
@@ -122,6 +127,7 @@ impl Part {
     pub async fn run(self, lab: &Lab, options: PartOptions) -> PartReport {
         let started = std::time::Instant::now();
         let found = match self {
+            Self::Clients => CLIENTS.run(lab, &options.scenarios, options.quick).await,
             Self::Configurations => configurations::run(lab, &options).await,
             Self::Differential => differential::run(lab, options).await,
             Self::Faults => FAULTS.run(lab, &options.scenarios, options.quick).await,

@@ -17,6 +17,7 @@ pub(crate) mod compiler;
 mod dump;
 mod install;
 pub(crate) mod log_dir;
+pub(crate) mod packages;
 mod partitions;
 mod quorum;
 mod release;
@@ -37,3 +38,6 @@ pub(crate) use self::wire::request_frame;
 pub(crate) use self::wire::{LoopbackFrom, loopback_endpoint};
 pub use kafka_config::Properties;
 pub use kafka_config::private_file::write_private;
+
+/// The options with which a broker offers JMX on its machine, as it does if Kafka's own script starts it.
+pub(crate) const LOCAL_JMX: [&str; 2] = ["-XX:+UsePerfData", "-Dcom.sun.management.jmxremote"];

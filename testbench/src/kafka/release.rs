@@ -84,6 +84,8 @@ pub enum Program {
     TopicConfigs,
     /// Prints the documentation of brokers' configs
     BrokerConfigs,
+    /// Prints the documentation of the protocol
+    Protocol,
 }
 
 impl Release {
@@ -160,6 +162,7 @@ impl Release {
             (Program::Cluster, V3_9 | V4) => "org.apache.kafka.tools.ClusterTool",
             (Program::TopicConfigs, V2_4) => "kafka.log.LogConfig",
             (Program::TopicConfigs, V3_9 | V4) => "org.apache.kafka.storage.internals.log.LogConfig",
+            (Program::Protocol, _) => "org.apache.kafka.common.protocol.Protocol",
             (Program::BrokerConfigs, _) => "kafka.server.KafkaConfig",
         })
     }

@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -18,8 +18,9 @@ use tokio::time::timeout;
 use super::request::{Client, PASSWORD, Request, User};
 use crate::interop::Lab;
 use crate::interop::lab::failed;
+use crate::kafka::Release;
 use crate::kafka::compiler::{compile, compiler_artifact};
-use crate::kafka::{Release, tail};
+use crate::kafka::packages::{LIBRDKAFKA, install_python_package};
 
 const JAVA_SOURCES: [(&str, &str); 4] = [
     ("Main.java", include_str!("../../java/twin/Main.java")),
@@ -28,9 +29,6 @@ const JAVA_SOURCES: [(&str, &str); 4] = [
     ("Survey.java", include_str!("../../java/twin/Survey.java")),
 ];
 const PYTHON_SOURCE: &str = include_str!("../../python/twin.py");
-
-/// The package of librdkafka's makers that contains it.
-const PYTHON_PACKAGE: &str = "confluent-kafka==2.16.2";
 
 /// How long a client keeps retrying one request.
 const TIMEOUT_MS: u32 = 8_000;
@@ -123,33 +121,8 @@ fn commands(folder: &Path, say: &dyn Fn(&str)) -> Result<[Command; 2], String> {
     let class_path = format!("{}:{jars}", compile(&java, &jars, &JAVA_SOURCES, folder)?.display());
     let (mut java, mut python) = (Command::new(java), Command::new("python3"));
     java.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx512m", "-cp", &class_path, "twin.Main"]);
-    python.env("PYTHONPATH", install_librdkafka(cache, say)?).args(["-c", PYTHON_SOURCE]);
+    python.env("PYTHONPATH", install_python_package(LIBRDKAFKA, cache, say)?).args(["-c", PYTHON_SOURCE]);
     Ok([java, python])
-}
-
-/// Returns the folder with the package, which is kept in `cache`.
-fn install_librdkafka(cache: &Path, say: &dyn Fn(&str)) -> Result<PathBuf, String> {
-    let installed = cache.join(PYTHON_PACKAGE.replace("==", "-"));
-    if installed.exists() {
-        return Ok(installed);
-    }
-    say(&format!("fetching {PYTHON_PACKAGE} with pip into {}", installed.display()));
-    let unfinished = tempfile::tempdir_in(cache).map_err(|error| format!("{}: {error}", cache.display()))?;
-    let mut pip = std::process::Command::new("python3");
-    pip.args(["-m", "pip", "install", "--only-binary", ":all:", PYTHON_PACKAGE, "--target"]).arg(unfinished.path());
-    let advice = "it needs Python 3 with pip (on Debian: apt-get install python3-pip)";
-    let output = pip.output().map_err(|error| format!("librdkafka can't be fetched: {error}; {advice}"))?;
-    if !output.status.success() {
-        return Err(format!(
-            "librdkafka can't be fetched; {advice}: {}",
-            tail(&String::from_utf8_lossy(&output.stderr), 3)
-        ));
-    }
-    // Another process may have been faster.
-    match std::fs::rename(unfinished.path(), &installed) {
-        Err(error) if !installed.exists() => Err(format!("{}: {error}", installed.display())),
-        _ => Ok(installed),
-    }
 }
 
 /// A process that reads a call from each line, and ends with its input.

@@ -82,7 +82,7 @@ const EXPLANATIONS: &[Explanation] = &[
         period: Period::DuringTheRestarts,
         text: "The two kinds of brokers name different controllers, so a change of topics may fail with `NOT_CONTROLLER`. Repeat it; \
                Kafka's Java client does that by itself, except for elections. In librdkafka it may fail with `_DESTROY_BROKER`, \
-               and have been carried out all the same, as after a timeout.",
+               and have been carried out all the same, as after a timeout ([how often](kafka-4.md#admin-clients-half-way)).",
         covers: |it, _| {
             it.about() == "first answer" && it.migrated == "NOT_CONTROLLER" || it.migrated == CONNECTION_DROPPED
         },
@@ -175,19 +175,11 @@ const EXPLANATIONS: &[Explanation] = &[
         },
     },
     Explanation {
-        name: "timestamps in the future",
-        period: Period::WithKafka4,
-        text: "Unless you have set a limit, messages whose timestamp is more than an hour ahead are refused, because the default of \
-               `log.message.timestamp.after.max.ms` has changed. To keep taking them, set it to 9223372036854775807 in the brokers' files.",
-        covers: |it, _| {
-            it.about() == "config message.timestamp.after.max.ms" && it.migrated == "3600000 from DEFAULT_CONFIG"
-        },
-    },
-    Explanation {
         name: "the limit for timestamps",
         period: Period::WithKafka4,
-        text: "If you have set `log.message.timestamp.difference.max.ms`, `next` and `roll` replace it with `log.message.timestamp.before.max.ms` and \
-               `log.message.timestamp.after.max.ms`. Topics show the same limits as before, now as settings of the broker.",
+        text: "Topics show the same limits as before, now as settings of the broker. Its new file [keeps the old default](kafka-4.md#defaults) of \
+               `log.message.timestamp.after.max.ms`, and has that and `log.message.timestamp.before.max.ms` in place of \
+               `log.message.timestamp.difference.max.ms`.",
         covers: |it, _| {
             let limits = ["config message.timestamp.before.max.ms", "config message.timestamp.after.max.ms"];
             limits.contains(&it.about())

@@ -43,6 +43,8 @@ struct ScenarioArgs {
 enum Command {
     /// Save znode trees that real ZooKeeper-mode clusters have made, for the tests of store-zk
     Capture(CaptureArgs),
+    /// Have old and new clients use a cluster on its way to Kafka 4, and compare with what `check` has predicted
+    Clients(ScenarioArgs),
     /// Start brokers in KRaft mode with configurations that are in use, and try their listeners
     Configurations {
         /// The configurations to run, files in testbench/configurations without their ending [default: all]
@@ -207,7 +209,8 @@ const COMPARED: [Whose; 3] = [Whose::Ours, Whose::Ours, Whose::Kafkas];
 const QUICK: [Part; 6] =
     [Part::Configurations, Part::Differential, Part::Faults, Part::Hostile, Part::KafkaReads, Part::KafkaTests];
 
-const ALL: [Part; 8] = [
+const ALL: [Part; 9] = [
+    Part::Clients,
     Part::Configurations,
     Part::Differential,
     Part::Faults,
@@ -274,6 +277,7 @@ impl OnlineArgs {
 impl Args {
     fn parts(&self) -> Vec<Part> {
         match &self.part {
+            Some(Command::Clients(_)) => vec![Part::Clients],
             Some(Command::Configurations { .. }) => vec![Part::Configurations],
             Some(Command::Differential) => vec![Part::Differential],
             Some(Command::Faults(_)) => vec![Part::Faults],
@@ -305,7 +309,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         _ => Vec::new(),
     };
     let scenarios = match &args.part {
-        Some(Command::Faults(chosen) | Command::Hostile(chosen)) => {
+        Some(Command::Clients(chosen) | Command::Faults(chosen) | Command::Hostile(chosen)) => {
             ScenarioOptions { names: chosen.names.clone(), program: chosen.program.clone() }
         }
         _ => ScenarioOptions::default(),

@@ -112,7 +112,7 @@ impl JudgedBrokers {
         }
         if dir.has_metadata_log {
             self.problems.push(format!(
-                "{path} holds a metadata log (__cluster_metadata-0), which an earlier migration left: move it away"
+                "{path} holds a metadata log (__cluster_metadata-0), which an earlier migration left: move it away, unless you have a topic of that name"
             ));
         }
         let made = MetaProperties { node_id: broker, cluster_id: cluster_id.to_owned(), directory_id: None };

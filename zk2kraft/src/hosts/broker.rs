@@ -4,19 +4,20 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use checks::{MachineFacts, MachineFault};
+use checks::{LoggingFile, MachineFacts, MachineFault};
 use controller::PARTITION_DIR;
 use controller::failure::Failure;
-use kafka_config::kraft_mode::allowed_urls_option;
-use kafka_config::{BrokerConfig, Properties};
+use kafka_config::kraft_mode::{TargetRelease, allowed_urls_option, list_plugins};
+use kafka_config::{BrokerConfig, Properties, list_variables};
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use store_kraft::log::BrokerDir;
 
 use super::broker_service::{DROP_IN, find_obstacle, find_overridden_keys, make_drop_in};
-use super::inspection::{add_report, ask_kafka, describe_failure, try_ports};
+use super::counters::{BrokerCounters, read_metrics};
+use super::inspection::{add_report, ask_kafka, describe_failure, load_classes, try_ports};
 use super::log_listing::read_log_directory;
-use crate::machine::{Machine, Script, ScriptOutput, encode};
+use crate::machine::{Machine, Script, ScriptOutput, encode, is_plain};
 use crate::restart::disks::{Disks, describe_leftover_log, has_migration_settings};
 use crate::setup::{BrokerMachine, FILE_NAME, MigrationFile, Placeholders};
 
@@ -175,27 +176,39 @@ impl<'a> BrokerHost<'a> {
         for (number, log) in logs.iter().enumerate() {
             script = script.then(shell_command!("list_metadata_log records-{} {}", number, log));
         }
-        // Kafka's tool would not have the variables of the broker's service.
-        match new {
-            Some(new) if new.iter().any(|(_, value)| value.contains("${env:")) => {
-                facts.faults.push(MachineFault::NotChecked(
-                    "its new file, because that refers to environment variables".to_owned(),
-                ));
-            }
-            Some(new) => {
-                script = script
-                    .then(shell_command!("find_user; find_java"))
-                    .then(ask_kafka(&shell_command!("\"$user\""), &self.config().without_new_secrets(new)))
-            }
-            None => {}
+        script = script.then(shell_command!("find_user; find_java"));
+        let (classes, variables) = new.map(|new| (list_plugins(new), list_variables(new))).unwrap_or_default();
+        // Other names can't be exported by a shell.
+        let (variables, odd): (Vec<_>, Vec<_>) = variables.into_iter().partition(|name| is_plain(name, "_"));
+        if let Some(new) = new {
+            script =
+                variables.iter().fold(script, |script, name| script.then(shell_command!("pass_variable {}", name)));
+            script = script.then(ask_kafka(&self.config().without_new_secrets(new))).then(load_classes(&classes));
+        }
+        let runs_on_zookeeper = self.is_running() && self.config().get("process.roles").is_none();
+        if runs_on_zookeeper {
+            script = script.then(read_metrics());
         }
         let began = SystemTime::now();
         let output = match self.found.machine.run(&script).await {
             Ok(output) => output,
             Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
         };
-        add_report(&mut facts, &output, began);
-        let is_4 = facts.release.as_ref().is_some_and(|it| it.starts_with("4."));
+        add_report(&mut facts, &output, classes, began);
+        let mut unset = variables.iter().filter(|name| output.has(&format!("unset-{name}"))).chain(&odd);
+        if let Some(name) = unset.next() {
+            facts.faults.retain(|it| !matches!(it, MachineFault::ConfigRefused(_)));
+            let what = format!(
+                "its new file, because the variable {name} was found neither in its process nor in its service"
+            );
+            facts.faults.push(MachineFault::NotChecked(what));
+        }
+        // Without the release's tools nothing can be read, and that has its own finding.
+        let has_tools =
+            !facts.faults.iter().any(|it| matches!(it, MachineFault::NoRelease | MachineFault::ReleaseDoesNotRun(_)));
+        facts.requests = (runs_on_zookeeper && has_tools).then(|| BrokerCounters::of(&output).map(|it| it.requests));
+        facts.logging_file = self.found.process.as_ref().and_then(|it| find_logging_file(&it.command_line));
+        let is_4 = facts.release.as_deref().and_then(TargetRelease::of_version) == Some(TargetRelease::Kafka4);
         facts.faults.extend(new.into_iter().flat_map(|new| self.judge_command_line(new, is_4)));
         let mut listed = Vec::new();
         for (number, dir) in dirs.iter().enumerate() {
@@ -214,6 +227,18 @@ impl<'a> BrokerHost<'a> {
         facts.faults.extend(troubles.map(|(cause, remedy)| MachineFault::LogDirectory { cause, remedy }));
         facts.faults.extend(self.find_other_owner(&listed));
         (facts, listed)
+    }
+
+    /// What the broker has counted since its start.
+    ///
+    /// # Errors
+    /// Why that can't be read.
+    pub(crate) async fn read_counters(&self) -> Result<BrokerCounters, String> {
+        if !self.is_running() {
+            return Err("it does not run".to_owned());
+        }
+        let script = self.script().then(shell_command!("find_user; find_java")).then(read_metrics());
+        BrokerCounters::of(&self.found.machine.run(&script).await.map_err(|failure| failure.to_string())?)
     }
 
     /// The command line stays as it is.
@@ -290,5 +315,88 @@ impl<'a> BrokerHost<'a> {
     /// The machine can't be reached, or that restart is still running.
     pub(crate) async fn forget_restart(&self) -> Result<(), Failure> {
         self.found.machine.run(&self.script().then(shell_command!("forget_restart"))).await.map(drop)
+    }
+}
+
+/// The file for Log4j 1 on a broker's command line. Kafka's start script names its own by way of its folder `bin`.
+fn find_logging_file(command_line: &str) -> Option<LoggingFile> {
+    let url = command_line.rsplit('\0').find_map(|word| word.strip_prefix("-Dlog4j.configuration="))?;
+    let path = url.trim_start_matches("file:");
+    Some(match path.contains("/bin/../") {
+        true => LoggingFile::OfRelease(path.replace("/bin/../", "/")),
+        false => LoggingFile::Named(path.to_owned()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_logging_file_of_a_release_is_told_from_the_operators() {
+        for (option, expected) in [
+            (
+                "configuration=file:/k/bin/../config/log4j.properties",
+                Some(LoggingFile::OfRelease("/k/config/log4j.properties".into())),
+            ),
+            ("configuration=file:/etc/log4j.properties", Some(LoggingFile::Named("/etc/log4j.properties".into()))),
+            ("debug=true", None),
+        ] {
+            assert_eq!(find_logging_file(&format!("java\0-Dlog4j.{option}\0kafka.Kafka\0")), expected);
+        }
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use std::fs;
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn kafkas_tool_gets_the_brokers_variables_and_class_path_but_not_the_old_releases_jars() {
+        let folder = tempfile::tempdir().unwrap();
+        let tool = folder.path().join("bin/kafka-storage.sh");
+        fs::create_dir(folder.path().join("bin")).unwrap();
+        fs::write(&tool, "#!/bin/sh\necho \"$RACK|$CLASSPATH\"").unwrap();
+        fs::set_permissions(&tool, fs::Permissions::from_mode(0o755)).unwrap();
+        let variables = [("RACK", "it's $(a) \"b\""), ("CLASSPATH", "/plugins/*:/old/bin/../libs/a.jar")];
+        let broker =
+            tokio::process::Command::new("sleep").arg("60").envs(variables).kill_on_drop(true).spawn().unwrap();
+        let script = Script::new(FUNCTIONS)
+            .with("release", folder.path())
+            .with("pid", broker.id().unwrap().to_string())
+            .then(shell_command!("service= user=$(id -un); find_java; pass_variable RACK; pass_variable OTHER"))
+            .then(ask_kafka(&Properties::new()));
+        let output = Machine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        assert_eq!(output.text("kafka"), format!("{}|/plugins/*", variables[0].1));
+        assert!(output.has("unset-OTHER") && !output.has("unset-RACK"));
+    }
+
+    #[tokio::test]
+    async fn a_way_back_deletes_the_metadata_log_and_never_a_topic_of_that_name() {
+        for (id, records, is_kept) in [
+            (None, "", false),
+            (None, "messages", true),
+            (Some("AAAAAAAAAAAAAAAAAAAAAQ"), "metadata", false),
+            (Some("px2T8tQaQtyku9b1moS7dQ"), "", true),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let (log, config) = (folder.path().join(PARTITION_DIR), folder.path().join("file"));
+            fs::create_dir(&log).unwrap();
+            fs::write(log.join("0.log"), records).unwrap();
+            fs::write(folder.path().join("file.zookeeper"), "").unwrap();
+            id.iter().for_each(|id| {
+                fs::write(log.join("partition.metadata"), format!("version: 0\ntopic_id: {id}")).unwrap()
+            });
+            let call = shell_command!("service= stop=true start=true; return_to_zookeeper_mode {}", log);
+            Machine::new("env", "b1")
+                .unwrap()
+                .run(&Script::new(FUNCTIONS).with("config", &config).then(call))
+                .await
+                .unwrap();
+            assert_eq!(log.exists(), is_kept, "{id:?}");
+        }
     }
 }

@@ -15,15 +15,37 @@ read_failure() {
     journalctl --unit "$service" --lines 15 --output cat --no-pager | emit journal
 }
 
-# The next start may use another Java than the process that runs.
-find_java() {
-    java_home=$({
+# The environment of the process that runs, and then that of its service.
+list_variables() {
+    {
         [ -z "$pid" ] || tr '\0' '\n' <"/proc/$pid/environ" || true
-        if [ -n "$service" ]; then
+        [ -z "$service" ] || {
             systemctl show "$service" --property Environment | sed 's/^Environment=//' | tr ' ' '\n'
             systemctl show "$service" --property EnvironmentFiles | sed 's/^[^=]*=//; s/ .*//' | xargs -r cat || true
-        fi
-    } 2>/dev/null | tr -d "\"'" | sed -n 's/^JAVA_HOME=//p' | tail -n 1)
+        } | tr -d "\"'"
+    } 2>/dev/null
+}
+
+# The next start may use another Java than the process that runs. Kafka's script has added the old release's jars to its class path.
+find_java() {
+    java_home=$(list_variables | sed -n 's/^JAVA_HOME=//p' | tail -n 1)
+    class_path=$(list_variables | sed -n 's/^CLASSPATH=//p' | tail -n 1 | tr : '\n' | grep -v '/bin/\.\./' | paste -s -d : -)
+}
+
+# Has run_kafka_tool set the variable $1 as the broker has it, or reports that it has none.
+pass_variable() {
+    line=$(list_variables | grep "^$1=" | head -n 1 | sed "s/'/'\\\\''/g")
+    if [ -n "$line" ]; then exports="${exports:-}export '$line';"; else emit "unset-$1" </dev/null; fi
+}
+
+# Reports the metrics that its arguments choose. Kafka's start script turns JMX on for the broker's own machine, and Java keeps that
+# address, which needs no password, in a file.
+read_metrics() {
+    address=$(LC_ALL=C grep -ahos 'service:jmx:rmi://[0-9.]*/stub/[[:graph:]]*' "/proc/$pid/root/tmp/hsperfdata_$user/$pid" | head -n 1)
+    port=$(tr '\0' '\n' <"/proc/$pid/cmdline" | sed -n 's/^-Dcom.sun.management.jmxremote.port=//p' | tail -n 1)
+    address=${address:-${port:+service:jmx:rmi:///jndi/rmi://localhost:$port/jmxrmi}}
+    [ -n "$address" ] || return 0
+    { run_java "$user" "" org.apache.kafka.tools.JmxTool --jmx-url "$address" --one-time true --report-format tsv "$@" 2>&1 || true; } | emit metrics
 }
 
 # The broker itself has written that file.
@@ -36,9 +58,15 @@ list_log_directory() {
     (cd "$2" && find -L . -mindepth 2 -maxdepth 2 -name partition.metadata -exec grep -H '^topic_id:' {} +) | emit "topic-ids-$1"
 }
 
+# On ZooKeeper a user's topic may have the name of the metadata log, but never its id. A metadata log gets that before its first record.
+is_metadata_log() {
+    grep -qs '^topic_id: AAAAAAAAAAAAAAAAAAAAAQ' "$1/partition.metadata" && return
+    [ -d "$1" ] && [ ! -s "$1/partition.metadata" ] && [ -z "$(find "$1" -size +0c -name '*.log')" ]
+}
+
 # Reports under the name $1 the files with records of a metadata log in the folder $2, if that exists.
 list_metadata_log() {
-    if [ -d "$2" ]; then find "$2" -size +0c \( -name '*.log' -o -name '*.checkpoint' \) | emit "$1"; fi
+    if is_metadata_log "$2"; then find "$2" -size +0c \( -name '*.log' -o -name '*.checkpoint' \) | emit "$1"; fi
 }
 
 # An earlier run may still be at work, and this one must not stop the broker again.
@@ -73,7 +101,7 @@ return_to_zookeeper_mode() {
     config=$(readlink -f "$config")
     lock
     run_command "$stop"
-    rm -rf "$1"
+    ! is_metadata_log "$1" || rm -rf "$1"
     cp -p "$config.zookeeper" "$config.new"
     sync "$config.new"
     mv "$config.new" "$config"

@@ -10,6 +10,7 @@ use controller::failure::Failure;
 use controller::hand_over::{HandedOver, KafkaRelease};
 use controller::{Seal, StatusReport};
 use kafka_config::Properties;
+use kafka_config::kraft_mode::list_plugins;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
@@ -18,10 +19,10 @@ use sha2::{Digest as _, Sha256};
 use store_kraft::log::FoundQuorumState;
 use tokio::time::timeout;
 
-use super::inspection::{add_report, ask_kafka, describe_failure, read_release, try_ports};
+use super::inspection::{add_report, ask_kafka, describe_failure, load_classes, try_ports};
 use super::units::{controller_unit, kafka_service, kafka_unit};
 use crate::fleet::Place;
-use crate::machine::{Machine, Script, ScriptOutput, encode};
+use crate::machine::{Machine, Script, ScriptOutput, encode, read_release};
 use crate::restart::judge_storage_tool;
 use crate::setup::{FILE_NAME, MigrationFile, Placeholders, Port};
 use crate::wording::failure_of_object;
@@ -303,11 +304,12 @@ impl<'a> ControllerHost<'a> {
             .script()
             .then(shell_command!("inspect_services; inspect_machine \"$data\""))
             .then(try_ports(addresses));
-        let script = kafkas.iter().fold(script, |script, it| script.then(ask_kafka(&shell_command!("\"$user\""), it)));
+        let classes = kafkas.map(list_plugins).unwrap_or_default();
+        let script = kafkas.iter().fold(script, |script, it| script.then(ask_kafka(it)).then(load_classes(&classes)));
         let began = SystemTime::now();
         match self.machine.run(&script).await {
             Ok(output) => {
-                add_report(&mut facts, &output, began);
+                add_report(&mut facts, &output, classes, began);
                 facts.faults.extend(output.has("no-systemd").then_some(MachineFault::NoSystemd));
                 facts
             }

@@ -1,32 +1,42 @@
 //! Turns what `inspect_machine`, `run_kafka_tool` and `try_ports` report into facts.
 
+use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use checks::{MachineFacts, MachineFault};
 use controller::failure::Failure;
 use kafka_config::Properties;
+use kafka_config::kraft_mode::PluginClass;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
-use crate::machine::{ScriptOutput, encode};
+use crate::machine::{ScriptOutput, encode, read_release};
 use crate::restart::judge_storage_tool;
 use crate::wording::FailureText as _;
 
-/// Has the release read a configuration, as this user.
-pub(super) fn ask_kafka(user: &ShellCommand, config: &Properties) -> ShellCommand {
-    shell_command!("run_kafka_tool {} kafka-storage.sh {} 'info --config'", user, encode(config.text()))
+/// Has the release read a configuration, as `$user`.
+pub(super) fn ask_kafka(config: &Properties) -> ShellCommand {
+    shell_command!("run_kafka_tool \"$user\" kafka-storage.sh {} 'info --config'", encode(config.text()))
+}
+
+/// Has it load each of these classes, likewise.
+pub(super) fn load_classes(classes: &BTreeSet<PluginClass>) -> ShellCommand {
+    let load = |(number, it): (usize, &PluginClass)| {
+        shell_command!("; load_class class-{} \"$user\" {} {}", number, it.class_path, it.name)
+    };
+    shell_command!(":{}", classes.iter().enumerate().map(load).collect::<ShellCommand>())
+}
+
+/// Why Java could not load a class, by its output. A plug-in has no `main`, which Java notices only once it has loaded it.
+fn find_load_error(said: &str) -> Option<String> {
+    let is_loaded =
+        said.is_empty() || said.contains("Main method") || said.lines().all(|it| it.starts_with("Picked up"));
+    (!is_loaded).then(|| said.lines().last().unwrap_or_default().trim().trim_start_matches("Caused by: ").to_owned())
 }
 
 pub(super) fn try_ports(addresses: &[String]) -> ShellCommand {
     let arguments = addresses.iter().map(|address| shell_command!(" {}", address.replace(['[', ']'], "")));
     shell_command!("try_ports{}", arguments.collect::<ShellCommand>())
-}
-
-/// The version in a name such as `kafka-clients-4.4.0.jar`.
-pub(super) fn read_release(output: &ScriptOutput) -> Option<String> {
-    let version =
-        |name: &str| Some(name.strip_prefix("kafka-clients-")?.strip_suffix(".jar")?.split('-').next()?.to_owned());
-    output.text("clients-jar").lines().find_map(version)
 }
 
 /// How many seconds a clock is off at least, if it was read between these two moments.
@@ -36,8 +46,13 @@ fn find_skew(clock: u64, began: SystemTime, ended: SystemTime) -> u64 {
     began.saturating_sub(clock).max(clock.saturating_sub(ended))
 }
 
-/// Adds what a script that began at this time has reported.
-pub(super) fn add_report(facts: &mut MachineFacts, output: &ScriptOutput, began: SystemTime) {
+/// Adds what a script has reported that began at this time, and had these classes loaded.
+pub(super) fn add_report(
+    facts: &mut MachineFacts,
+    output: &ScriptOutput,
+    classes: BTreeSet<PluginClass>,
+    began: SystemTime,
+) {
     facts.clock_skew_seconds = output.text("clock").parse().ok().map(|it| find_skew(it, began, SystemTime::now()));
     facts.free_mib =
         output.text("free-space").split_whitespace().nth(3).and_then(|kib| kib.parse::<u64>().ok()).map(|it| it / 1024);
@@ -53,11 +68,16 @@ pub(super) fn add_report(facts: &mut MachineFacts, output: &ScriptOutput, began:
     if facts.release.is_none() {
         return facts.faults.push(MachineFault::NoRelease);
     }
-    if output.has("kafka") {
-        facts.faults.extend(match judge_storage_tool(&output.text("kafka")) {
-            Ok(refusal) => refusal.map(MachineFault::ConfigRefused),
-            Err(why) => Some(MachineFault::ReleaseDoesNotRun(why)),
-        });
+    if !output.has("kafka") {
+        return;
+    }
+    match judge_storage_tool(&output.text("kafka")) {
+        Ok(refusal) => facts.faults.extend(refusal.map(MachineFault::ConfigRefused)),
+        Err(why) => return facts.faults.push(MachineFault::ReleaseDoesNotRun(why)),
+    }
+    for (number, class) in classes.into_iter().enumerate() {
+        let error = find_load_error(&output.text(&format!("class-{number}")));
+        facts.faults.extend(error.map(|why| MachineFault::MissingClass(class, why)));
     }
 }
 
@@ -71,6 +91,21 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn only_a_class_that_java_has_loaded_counts_as_present() {
+        let missing =
+            "Error: Could not find or load main class a.B\nCaused by: java.lang.NoClassDefFoundError: kafka/Gone";
+        for (said, expected) in [
+            ("", None),
+            ("Picked up JAVA_TOOL_OPTIONS: -Da=b", None),
+            ("Error: Main method not found in class a.B, please define the main method as:\n   public static", None),
+            (missing, Some("java.lang.NoClassDefFoundError: kafka/Gone")),
+            ("timeout: failed to run command 'java'", Some("timeout: failed to run command 'java'")),
+        ] {
+            assert_eq!(find_load_error(said).as_deref(), expected, "{said}");
+        }
+    }
 
     #[test]
     fn a_slow_login_is_not_taken_for_a_wrong_clock() {

@@ -1,7 +1,7 @@
 //! What is read and done on the machines of `zk2kraft.toml`.
 //!
 //! - [`BrokerHost`] looks at a broker's machine, and restarts the broker into KRaft mode or back. `broker_service` is its systemd service,
-//!   and `log_listing` its log directories;
+//!   `log_listing` its log directories, and `counters` what it knows of its clients;
 //! - [`ControllerHost`] installs, starts and removes one of our controllers, and starts Kafka's in its place. `units` has their services;
 //! - `inspection` reads what the scripts report of any machine.
 //!
@@ -10,6 +10,7 @@
 mod broker;
 mod broker_service;
 mod controller;
+mod counters;
 mod inspection;
 mod log_listing;
 mod units;
@@ -17,5 +18,6 @@ mod units;
 pub(crate) use self::broker::BrokerHost;
 pub(crate) use self::broker_service::find_start_script;
 pub(crate) use self::controller::{ControllerHost, ControllerState, DataDirState, OwnProgram};
+pub(crate) use self::counters::BrokerCounters;
 pub(crate) use self::inspection::describe_failure;
 pub(crate) use self::units::controller_unit;

@@ -50,6 +50,25 @@ inspect_machine() {
     df -Pk "$place" | tail -n 1 | emit free-space
 }
 
+# Runs a command as the user $1.
+run_as() {
+    as_user=$1
+    shift
+    if [ "$(id -u)" = "$(id -u "$as_user")" ]; then "$@"; else runuser -u "$as_user" -- "$@"; fi
+}
+
+# Runs Java as the user $1, with the jars of the release, of $class_path, and of the class path $2. Its arguments follow.
+run_java() {
+    java_user=$1 jars=$release/libs/*${class_path:+:$class_path}${2:+:$2}
+    shift 2
+    limit=
+    ! command -v timeout >/dev/null || limit="timeout 60"
+    run_as "$java_user" $limit "${java_home:+$java_home/bin/}java" -Duser.language=en -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xmx256m -cp "$jars" "$@"
+}
+
+# Reports under the name $1 what Java says when it loads the class $4, without running anything of it. $2 and $3 are as for run_java.
+load_class() { { run_java "$2" "$3" --dry-run "$4" 2>&1 || true; } | emit "$1"; }
+
 # Reports as `kafka` what a tool of the release prints, and its exit code. $1 is the user, $2 the tool, and $3 the encoded content of a
 # file whose path follows the argument $4. More arguments may follow.
 run_kafka_tool() {
@@ -60,12 +79,13 @@ run_kafka_tool() {
     tool_user=$1 tool=$release/bin/$2 flag=$4
     decode "$3" >"$folder/properties"
     shift 4
+    # These variables may be passwords too, and their names are that user's choice. So only that user's shell reads them.
+    printf %s "${exports:-}" >"$folder/variables"
     chown -R "$tool_user" "$folder"
-    switch="runuser -u $tool_user --"
-    [ "$(id -u)" != "$(id -u "$tool_user")" ] || switch=
     status=0
     # $flag may be two words.
-    said=$($switch env LOG_DIR="$folder" ${java_home:+JAVA_HOME="$java_home"} "$tool" $flag "$folder/properties" "$@" 2>&1) || status=$?
+    said=$(run_as "$tool_user" env LOG_DIR="$folder" ${java_home:+JAVA_HOME="$java_home"} ${class_path:+CLASSPATH="$class_path"} \
+        sh -c '. "$0" && exec "$@"' "$folder/variables" "$tool" $flag "$folder/properties" "$@" 2>&1) || status=$?
     rm -rf "$folder"
     printf %s "$said" | emit kafka
     echo $status | emit kafka-status

@@ -13,7 +13,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-pub(crate) use self::script::{Script, ScriptOutput, encode};
+pub(crate) use self::script::{Script, ScriptOutput, encode, read_release};
 
 /// A login with ssh can be slow, and so can the start of Java.
 const DONE_WITHIN: Duration = Duration::from_secs(120);

@@ -88,3 +88,10 @@ impl ScriptOutput {
         String::from_utf8_lossy(self.bytes(name).unwrap_or_default()).trim().to_owned()
     }
 }
+
+/// The version of the release that `inspect_machine` has reported, from a name such as `kafka-clients-4.4.0.jar`.
+pub(crate) fn read_release(output: &ScriptOutput) -> Option<String> {
+    let version =
+        |name: &str| Some(name.strip_prefix("kafka-clients-")?.strip_suffix(".jar")?.split('-').next()?.to_owned());
+    output.text("clients-jar").lines().find_map(version)
+}

@@ -2,8 +2,10 @@
 
 use controller::failure::Failure;
 
-use super::Migration;
-use crate::roll::{BrokerAccess, Roll, RollOrder};
+use super::canary::inspect_canary;
+use super::{Migration, Survey};
+use crate::plan::ADMIN_CLIENTS;
+use crate::roll::{BrokerAccess, Roll, RollOrder, Rolled};
 use crate::wording::counted;
 
 impl Migration<'_> {
@@ -17,11 +19,34 @@ impl Migration<'_> {
         Ok(())
     }
 
-    /// Restarts the brokers that are meant. Returns whether none remains.
-    pub(super) async fn restart_brokers(&self, order: RollOrder) -> Result<bool, Failure> {
+    /// Restarts the brokers that are meant. Returns whether none remains. Unless the operator has named brokers, or said yes to
+    /// everything, the first one is a canary: this run ends after it, and the next one asks before it goes on.
+    pub(super) async fn restart_brokers(&self, mut order: RollOrder) -> Result<bool, Failure> {
         let is_limited = !order.question.among.is_empty();
+        if !is_limited && !self.is_confirmed {
+            let report = self.interrupt.unless_requested(self.roll(order.clone()).look()).await?;
+            let canary = inspect_canary(&self.setup.file, &report).await;
+            if report.in_kraft_mode.is_empty() {
+                (order.is_only_one, order.question.at_once) = (true, 1);
+            } else if !canary.is_empty() {
+                let question = format!("Type yes to restart {}:", counted(report.remaining.len(), "more broker"));
+                self.interrupt.unless_requested(self.ask(&canary, &question, "no other broker was restarted")).await?;
+            }
+        }
         let mut roll = self.roll(order);
         self.interrupt.unless_requested(roll.check()).await?;
-        Ok(roll.run().await?.remaining.is_empty() && !is_limited)
+        let Rolled { in_kraft_mode, remaining, .. } = roll.run().await?;
+        if !(in_kraft_mode.is_empty() || remaining.is_empty() || self.setup.file.brokers.migration_mode) {
+            self.shell.say(ADMIN_CLIENTS);
+        }
+        Ok(remaining.is_empty() && !is_limited)
+    }
+
+    /// What the first broker in KRaft mode shows of its clients; nothing at any other time.
+    pub(crate) async fn describe_canary(&self, survey: &Survey) -> Vec<String> {
+        match self.ask_for_roll(survey).await {
+            Some(report) => inspect_canary(&self.setup.file, &report).await,
+            None => Vec::new(),
+        }
     }
 }

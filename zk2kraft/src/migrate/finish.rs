@@ -66,6 +66,7 @@ impl Migration<'_> {
             Failure::failed(format!("metadata.version was not raised to {release} through {}", host.host()))
                 .why(why)
                 .next("every broker and controller must run, with that release; then run the same command again")
+                .next("remove a broker that has left for good with `kafka-cluster.sh unregister --id ID`")
         };
         let (protocol, client) = client_settings_among_controllers(&host.read_kafka_file().await?).map_err(failed)?;
         let client = client.with("security.protocol", protocol);

@@ -1,9 +1,11 @@
 //! Takes a cluster through the stages of a migration, or back. It keeps no state: each run begins with a [`Survey`] of the machines.
 //!
 //! - `survey` is what the controllers' machines show, and the [`Stage`] that follows from it; `screen` shows that;
-//! - `controllers`, `takeover`, `brokers`, `finalize`, `hand_over` and `finish` are the stages; `way_back` is the rollback.
+//! - `controllers`, `takeover`, `brokers`, `finalize`, `hand_over` and `finish` are the stages; `canary` is the look at the first
+//!   broker; `way_back` is the rollback.
 
 mod brokers;
+mod canary;
 mod controllers;
 mod finalize;
 mod finish;
@@ -99,12 +101,13 @@ impl<'a> Migration<'a> {
 
     /// The screen of `status`.
     pub(crate) async fn describe(&self, survey: &Survey) -> Vec<String> {
-        let mut roll: Option<RollReport> = None;
-        if matches!(survey.stage(), Some(Stage::Brokers | Stage::Finalize)) && survey.leader().is_some() {
-            let asking = async { self.controllers.leader().await?.ask(&Request::Roll(RollQuestion::default())).await };
-            roll = asking.await.ok();
-        }
-        screen::lines(&self.setup.file, survey, roll.as_ref())
+        screen::lines(&self.setup.file, survey, self.ask_for_roll(survey).await.as_ref())
+    }
+
+    /// How far the restarts are, while that matters and a controller can say it.
+    async fn ask_for_roll(&self, survey: &Survey) -> Option<RollReport> {
+        survey.leader().filter(|_| matches!(survey.stage(), Some(Stage::Brokers | Stage::Finalize)))?;
+        self.controllers.leader().await.ok()?.ask(&Request::Roll(RollQuestion::default())).await.ok()
     }
 
     /// Shows the screen, and returns what it is made of.

@@ -72,7 +72,9 @@ fn find_obstacles(roll: &RollReport, returned: &BTreeSet<i32>, despite_partition
     let is_back = |id: &&i32| roll.remaining.contains(id) && !roll.away.contains(id);
     let awaited =
         returned.iter().filter(|id| !is_back(id)).map(|id| format!("broker {id} has not registered in ZooKeeper mode"));
-    awaited.chain(roll.waiting_for.iter().filter(|_| !despite_partitions).cloned()).collect()
+    // What only KRaft mode or the new release can't start with may be the very reason for going back.
+    let unsettled = roll.waiting_for.iter().filter(|it| !despite_partitions && !roll.start_blockers.contains(it));
+    awaited.chain(unsettled.cloned()).collect()
 }
 
 impl Migration<'_> {
@@ -307,12 +309,22 @@ mod tests {
 
     #[test]
     fn a_returned_broker_is_waited_for_even_while_it_seems_to_be_in_sync() {
-        let lagging = vec!["under-replicated".to_owned()];
+        let [lagging, tiny] = ["under-replicated", "tiny segments"].map(|it| vec![it.to_owned()]);
         for (roll, despite_partitions, count) in [
             (RollReport { in_kraft_mode: vec![1], ..RollReport::default() }, true, 1),
             (RollReport { remaining: vec![1], away: vec![1], ..RollReport::default() }, true, 1),
             (RollReport { remaining: vec![1], waiting_for: lagging.clone(), ..RollReport::default() }, false, 1),
             (RollReport { remaining: vec![1], waiting_for: lagging.clone(), ..RollReport::default() }, true, 0),
+            (
+                RollReport {
+                    remaining: vec![1],
+                    waiting_for: tiny.clone(),
+                    start_blockers: tiny,
+                    ..RollReport::default()
+                },
+                false,
+                0,
+            ),
         ] {
             assert_eq!(find_obstacles(&roll, &[1].into(), despite_partitions).len(), count, "{roll:?}");
         }

@@ -14,7 +14,7 @@ use metadata_core::foreign_text::ShellCommand;
 use serde::{Serialize, Serializer};
 
 pub use self::known::{Choices, Known};
-pub(crate) use self::steps::{HALF_WAY, RETURN_BROKERS, ROLLBACK, WORST_CASE, in_hours};
+pub(crate) use self::steps::{ADMIN_CLIENTS, HALF_WAY, RETURN_BROKERS, ROLLBACK, WORST_CASE, in_hours};
 
 /// Everything that is done in a migration. Its texts have code between backticks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]

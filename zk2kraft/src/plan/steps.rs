@@ -7,12 +7,17 @@ use super::{Known, Need, Restart, Runbook, Step};
 
 pub(crate) const HALF_WAY: &str = "You can stop after any broker and go on days later, as long as ZooKeeper and the \
                                    controllers keep running.";
+/// The figures are from docs/kafka-4.md.
+pub(crate) const ADMIN_CLIENTS: &str = "Until the last broker is restarted, clients other than Java's may fail to create or delete topics, \
+                                        or to add partitions: in our tests mostly up to 21 times in 100, at worst 88. See docs/kafka-4.md.";
 pub(crate) const WORST_CASE: &str = "If most of the controllers fail, brokers keep serving clients, but no partition \
                                      gets a new leader and topics can't be changed until the controllers are back.";
 pub(crate) const ROLLBACK: &str = "`zk2kraft rollback`, and a broker is the controller again within seconds";
 pub(crate) const RETURN_BROKERS: &str = "`zk2kraft rollback` restarts each broker as it was before";
 
 const OF_A_RESTART: &str = "the same as in any restart of a broker; in our tests no partition paused for more than 5 s";
+const OF_THE_NEW_RELEASE: &str = "a restart of each broker; in our tests no partition paused for more than 5 s. Kafka 4 refuses old \
+                                  clients, which `check` looks for on the brokers' machines";
 const OF_A_TAKEOVER: &str = "messages keep flowing; new topics and leader elections wait while the metadata is copied";
 
 /// Minutes in words, for example `5 h 20 min`.
@@ -146,10 +151,15 @@ impl Known {
             command += shell_command!(" --at-once {}", self.choices.at_once);
         }
         Step {
-            clients: OF_A_RESTART,
+            clients: OF_THE_NEW_RELEASE,
             back: format!("{RETURN_BROKERS}: {} after the last broker", in_hours(minutes(all))),
             minutes: minutes(rounds),
-            ..Step::new(&format!("Restart each of the {all} brokers in KRaft mode, with the new release"), command)
+            ..Step::new(
+                &format!(
+                    "Restart each of the {all} brokers in KRaft mode, with the new release. It stops after the first: look at your clients, and type it again"
+                ),
+                command,
+            )
         }
     }
 }

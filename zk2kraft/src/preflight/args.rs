@@ -11,6 +11,7 @@ use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::access_lists::PARTITIONS_READ_MAX;
 
+use super::gather::list_beside_chroot;
 use super::machines::add_machines;
 use super::{Cluster, gather};
 use crate::backup;
@@ -127,6 +128,9 @@ impl CheckArgs {
         controllers.metadata_version = self.zookeeper.quorum()?.metadata_version.unwrap_or(self.metadata_version);
         let security = self.way.security(&self.zookeeper)?;
         let mut cluster = gather(&zookeeper, &controllers, self.configs()?, &security).await?;
+        if self.from.is_none() {
+            cluster.facts.zookeeper.beside_chroot = list_beside_chroot(&zookeeper).await?;
+        }
         if let Some(setup) = &self.zookeeper.setup {
             add_machines(setup, &security, &mut cluster.facts).await?;
         }

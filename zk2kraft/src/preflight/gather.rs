@@ -218,6 +218,22 @@ async fn find_other_users(zookeeper: &ZooKeeper) -> Result<(Vec<String>, Vec<Str
     Ok((others, old_consumers))
 }
 
+/// The names of the znodes at ZooKeeper's root, if the cluster has a chroot. Tools keep their own znodes there.
+pub(super) async fn list_beside_chroot(zookeeper: &ZooKeeper) -> Result<Vec<String>, Failure> {
+    let (mut client, own) = (zookeeper.settings.client.clone(), zookeeper.settings.client.connect.chroot());
+    if own.is_empty() {
+        return Ok(Vec::new());
+    }
+    client.connect = client.connect.with_chroot("")?;
+    let session = client.connector()?.connect().await?;
+    // The cluster's user need not be allowed to read that.
+    let names = session.get_children("/").await.map(|children| children.names).unwrap_or_default();
+    if let Err(error) = session.close().await {
+        tracing::debug!("the session of a look was not closed: {error}");
+    }
+    Ok(names.into_iter().filter(|name| own.split('/').nth(1) != Some(name)).collect())
+}
+
 /// Asks each broker, at the first of its listeners that answers.
 async fn ask_releases(
     brokers: &BTreeMap<NodeId, BrokerPresence>,

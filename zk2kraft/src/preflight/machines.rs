@@ -70,7 +70,7 @@ pub(super) async fn add_machines(setup: &Setup, security: &ChannelSecurity, fact
     if let Some(image) = &facts.image {
         facts.log_directories = judge_log_directories(&logs, image, &setup.file.cluster);
     }
-    facts.machines = machines;
+    (facts.machines, facts.accepted) = (machines, setup.file.accepted_codes());
     Ok(())
 }
 

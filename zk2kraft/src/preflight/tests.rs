@@ -61,13 +61,14 @@ fn codes(found: &[Finding]) -> BTreeSet<Code> {
 }
 
 /// The only findings in the captured cluster, which has them on purpose.
-const OF_HEALTHY: [Code; 7] = [
+const OF_HEALTHY: [Code; 8] = [
     Code::BrokerListOpen,
     Code::BrokerNotAsked,
     Code::ConfigGone,
     Code::ListenerUnreachable,
     Code::NotCopied,
     Code::SecretReadable,
+    Code::SessionShorter,
     Code::TooFewReplicas,
 ];
 

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use metadata_core::id::NodeId;
 
 use super::page::{table, words};
-use crate::plan::{HALF_WAY, Restart, Runbook, Step, WORST_CASE, in_hours};
+use crate::plan::{ADMIN_CLIENTS, HALF_WAY, Restart, Runbook, Step, WORST_CASE, in_hours};
 
 pub(super) fn steps(runbook: &Runbook) -> Markup {
     let row = |step: &Step| {
@@ -19,7 +19,7 @@ pub(super) fn steps(runbook: &Runbook) -> Markup {
     html! {
         h2 { "What will be done" }
         (table(&["Step", "Command", "What clients notice", "How to go back"], &runbook.steps.iter().map(row).collect::<Vec<_>>()))
-        p { (HALF_WAY) " " (WORST_CASE) }
+        p { (HALF_WAY) " " (ADMIN_CLIENTS) " " (WORST_CASE) }
         @for need in &runbook.needs { div { strong { (need.thing) ": " } (words(&need.what)) "." } }
         details { summary { "The order of the restarts" } div.restarts { @for restart in &runbook.restarts { div { (line(restart)) } } } }
     }

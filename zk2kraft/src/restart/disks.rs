@@ -11,6 +11,7 @@ use kafka_config::BrokerConfig;
 use metadata_core::error::Error;
 use metadata_core::foreign_text::ShellArgument as _;
 use metadata_core::id::NodeId;
+use store_kraft::log::is_metadata_log;
 use store_kraft::log::{BrokerDir, MetaProperties};
 
 const META_PROPERTIES: &str = "meta.properties";
@@ -71,7 +72,7 @@ pub(crate) fn leftover_metadata_logs(broker: &BrokerConfig) -> Vec<(String, Stri
     let dirs = broker.log_dirs().into_iter().chain(broker.get("metadata.log.dir").map(PathBuf::from));
     let logs: BTreeSet<_> = dirs
         .map(|dir| dir.join(PARTITION_DIR))
-        .filter(|log| if is_migrating { has_records(log) } else { log.exists() })
+        .filter(|log| is_metadata_log(log) && (!is_migrating || has_records(log)))
         .collect();
     logs.iter().map(|log| describe_leftover_log(log, is_migrating)).collect()
 }
@@ -142,6 +143,8 @@ mod tests {
             )
         };
         fs::create_dir(root.path().join(PARTITION_DIR)).unwrap();
+        let id = "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ";
+        fs::write(root.path().join(PARTITION_DIR).join("partition.metadata"), id).unwrap();
         for (content, count) in [("", 0), ("records", 1)] {
             fs::write(root.path().join(PARTITION_DIR).join("00000000000000000000.log"), content).unwrap();
             assert_eq!(found("zookeeper.metadata.migration.enable=true").len(), count);

@@ -24,7 +24,7 @@ const TOOL: [&str; 2] = ["kafka.tools.StorageTool", "info"];
 pub async fn ask_kafka(release: &Path, config: &Properties) -> Result<Option<String>, Failure> {
     let unasked = |why: String| {
         Failure::failed("Kafka can't check the new configuration").why(why).next(
-            "name the folder of the Kafka release that the broker will run, with its `libs`, or leave out --kafka",
+            "name the folder of the Kafka release that the broker will run, with its `libs`; Kafka 4 needs Java 17, in JAVA_HOME or as `java`",
         )
     };
     let libs = ["libs", "lib"].map(|name| release.join(name));

@@ -89,6 +89,8 @@ pub(crate) struct RollOrder {
     pub(crate) kafka: Option<PathBuf>,
     /// Whether to go on if brokers were started with other settings than their files have.
     pub(crate) despite_differences: bool,
+    /// Whether to end as soon as one broker is back.
+    pub(crate) is_only_one: bool,
 }
 
 /// How far a roll has come.
@@ -248,7 +250,11 @@ impl<'a> Roll<'a> {
                     {
                         refuse_zookeeper_mode(&roll, &restarted)?;
                     }
-                    match next_step(&roll, &self.order.question, &restarted, self.interrupt.is_requested())? {
+                    let mut meant = self.order.question.clone();
+                    if self.order.is_only_one {
+                        meant.among.extend(restarted.iter().chain(&rolled.restarted));
+                    }
+                    match next_step(&roll, &meant, &restarted, self.interrupt.is_requested())? {
                         Step::Done => return Ok(rolled),
                         Step::Stop => return Err(interrupted(&roll)),
                         Step::Stuck(reasons) => {
@@ -367,11 +373,12 @@ impl<'a> Roll<'a> {
             Restarter::Machine(host, file) => {
                 let port = file.controllers.port(Port::Own);
                 let addresses: Vec<_> = file.controllers.hosts.iter().map(|host| format!("{host}:{port}")).collect();
-                let mut facts = Facts::default();
+                let mut facts = Facts { accepted: file.accepted_codes(), ..Facts::default() };
+                facts.controllers.target = file.target_release();
                 facts.machines.push(host.inspect(Some(&new), &addresses).await.0);
                 let mut found = check(Stage::Restart, &facts);
                 found.retain(|it| it.severity == Severity::Blocker);
-                refuse(&found, &format!("broker {id} would not come back"))?;
+                refuse(&found, &format!("broker {id} can't be restarted with the new release"))?;
             }
             Restarter::Command(..) if !Disks::look(&old.log_dirs()).is_ok_and(|disks| disks.used.is_some()) => remarks
                 .push(
@@ -406,7 +413,11 @@ impl<'a> Roll<'a> {
         })
     }
 
-    async fn look(&self) -> Result<RollReport, Failure> {
+    /// How far the roll is.
+    ///
+    /// # Errors
+    /// No controller leads, or it is not ready for restarts.
+    pub(crate) async fn look(&self) -> Result<RollReport, Failure> {
         self.controllers.ask(&Request::Roll(self.order.question.clone())).await
     }
 

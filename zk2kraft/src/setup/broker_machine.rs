@@ -4,12 +4,13 @@ use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
 use kafka_config::jaas::{self, Sections};
+use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use super::draft::CertificateStore;
-use crate::machine::{Machine, Script, ScriptOutput, encode, is_plain};
+use crate::machine::{Machine, Script, ScriptOutput, encode, is_plain, read_release};
 
 const MAIN_CLASS: &str = "kafka.Kafka";
 const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
@@ -188,10 +189,10 @@ impl BrokerMachine {
             .to_vec())
     }
 
-    /// Whether the folder has a release of Kafka.
-    pub(crate) async fn has_release(&self, folder: &str) -> bool {
-        let Ok(script) = self.locate(&format!("{folder}/bin/kafka-server-start.sh")) else { return false };
-        self.run(shell_command!("test -x {}", script)).await.is_ok()
+    /// The release in a folder; `None` if it has none that a cluster can be migrated to.
+    pub(crate) async fn find_release(&self, folder: &str) -> Option<TargetRelease> {
+        let output = self.run(shell_command!("release={}; inspect_machine /", folder)).await.ok()?;
+        TargetRelease::of_version(&read_release(&output)?)
     }
 
     /// The certificates in one of the broker's stores, as PEM. Its keys stay where they are, unless that is a PEM file too.

@@ -4,6 +4,7 @@
 mod tests;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use broker_service::Secret;
 use broker_service::channel::keys::{
@@ -21,6 +22,9 @@ use kafka_config::{BrokerConfig, Properties, SecurityProtocol, is_secret};
 use metadata_core::metadata_version::MetadataVersion;
 
 use super::controller_file::{FURTHER_KEYSTORE, SECRETS};
+
+/// Three heartbeats of a broker in KRaft mode.
+const BROKER_SESSION_MIN: Duration = Duration::from_secs(6);
 
 const SUPER_USERS: &str = "super.users";
 
@@ -128,6 +132,7 @@ impl<'a> Draft<'a> {
                 || [SET_ACL, "zookeeper.session.timeout.ms", "zookeeper.ssl.client.enable"].contains(&key)
         };
         self.broker.all().filter(|(key, _)| is_copied(key)).for_each(|(key, _)| self.copy(key));
+        self.settings.set(keys::BROKER_SESSION, self.broker.zookeeper_session().max(BROKER_SESSION_MIN).as_millis());
         let login = self.jaas.get("Client").and_then(|modules| modules.first());
         if login.is_some()
             || (self.known.secures_znodes() && self.broker.get("zookeeper.ssl.keystore.location").is_none())

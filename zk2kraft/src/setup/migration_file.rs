@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use checks::Code;
 use controller::failure::Failure;
+use kafka_config::controller_config::keys;
+use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::{Properties, SecurityProtocol};
 use metadata_core::id::NodeId;
 use serde::Deserialize;
@@ -23,6 +26,9 @@ pub(crate) struct MigrationFile {
     pub(crate) zookeeper: String,
     /// What runs a command as root on the machine `{host}`.
     pub(crate) reach: String,
+    /// The codes of the blockers that the operator accepts.
+    #[serde(default)]
+    pub(crate) accept: Vec<String>,
     pub(crate) controllers: Controllers,
     pub(crate) brokers: Brokers,
     #[serde(default)]
@@ -232,6 +238,12 @@ impl MigrationFile {
                 return Err(format!("commands: give all of {names} or none, each on one line"));
             }
         }
+        if self.accepted_codes().len() < self.accept.len() {
+            return Err(format!(
+                "accept: it can only name {}, each once",
+                Code::ACCEPTABLE.map(Code::name).join(" and ")
+            ));
+        }
         if !self.reach.contains("{host}") {
             return Err("reach: it must contain {host}, as in \"ssh {host} sudo\"".to_owned());
         }
@@ -258,6 +270,16 @@ impl MigrationFile {
             )),
             None => Ok(()),
         }
+    }
+
+    pub(crate) fn accepted_codes(&self) -> BTreeSet<Code> {
+        Code::ACCEPTABLE.into_iter().filter(|code| self.accept.iter().any(|it| it == code.name())).collect()
+    }
+
+    /// The release that the controllers' file names. They refuse a value that is none.
+    pub(crate) fn target_release(&self) -> TargetRelease {
+        let named = self.settings().find(|(key, _)| *key == keys::TARGET_RELEASE);
+        named.and_then(|(_, value)| value.parse().ok()).unwrap_or_default()
     }
 
     /// The `host:port` of each of ZooKeeper's servers.
@@ -369,6 +391,7 @@ pub(crate) mod tests {
             cluster: "id".into(),
             zookeeper: "zk:2181/kafka".into(),
             reach: "ssh {host} sudo".into(),
+            accept: Vec::new(),
             controllers: Controllers::on(
                 ["a", "b", "c"].map(str::to_owned).into(),
                 3000,
@@ -412,6 +435,7 @@ pub(crate) mod tests {
             ("service = \"kafka", "service = \"a; b", "brokers.service"),
             ("[settings]", "[commands]\nstop_broker = \"x\"\n[settings]", "give all of stop_broker"),
             ("\n10 = ", "\nten = ", "line 36"),
+            ("[controllers]", "accept = [\"BROKER_ABSENT\"]\n[controllers]", "accept: it can only name OLD_CLIENTS"),
             ("9090", "65533", "controllers.first_port"),
             ("first_id", "frist_id", "line 13: unknown field `frist_id`"),
             ("\"INTERNAL\" = ", "\"OTHER\" = ", "it lacks INTERNAL"),

@@ -90,7 +90,9 @@ async fn check(args: &Args, shell: &Shell) -> VerbResult {
     }
     let next = match has_setup {
         true => "next: zk2kraft migrate --trial; or without --trial, when the time has come",
-        false => "no machine was looked at: `zk2kraft init` writes the file with which `check` does that too",
+        false => {
+            "no machine was looked at, so clients that Kafka 4 refuses were not looked for: after `zk2kraft init`, `check` does both"
+        }
     };
     Ok(outcome.say(verdict.summary).say(next))
 }

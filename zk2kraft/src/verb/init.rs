@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use checks::Facts;
 use controller::failure::Failure;
 use controller::{create_private_dir, describe_controllers, fresh_bytes, read_client_security};
-use kafka_config::controller_config::QuorumConfig;
+use kafka_config::controller_config::{QuorumConfig, keys};
+use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::private_file::write_private;
 
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, confirm, unusable_file};
@@ -91,6 +92,7 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
         cluster: String::new(),
         zookeeper: args.zookeeper.unwrap_or_else(|| zookeeper.to_owned()),
         reach: args.reach,
+        accept: Vec::new(),
         controllers: Controllers::on(
             args.controllers,
             FIRST_ID,
@@ -114,8 +116,10 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
         Failure::usage(format!("no {FILE_NAME} can be written from these flags")).why(why).next("correct them")
     })?;
     copy_authorities(&machine, &mut draft, folder, is_for_zookeeper).await?;
-    if !machine.has_release(&file.brokers.release).await {
-        draft.notes.push(format!("{host} has no release of Kafka in {release} yet"));
+    match machine.find_release(&file.brokers.release).await {
+        None => draft.notes.push(format!("{host} has no release of Kafka 3.9 or 4 in {release} yet")),
+        Some(target @ TargetRelease::Kafka3_9) => draft.settings.set(keys::TARGET_RELEASE, target),
+        Some(TargetRelease::Kafka4) => {}
     }
 
     // The brokers are asked with what is known so far.

@@ -18,7 +18,7 @@ pub struct Args {
     /// Check the next stage, and change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Don't ask before the takeover, nor before the point of no return; required if standard input is not a terminal
+    /// Don't ask before the takeover or the point of no return, and don't stop after the first broker; required if standard input is not a terminal
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -38,7 +38,9 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     if dry_run {
         return Ok(Outcome::done().say("this was a dry run: nothing was changed").field("dry_run", true));
     }
-    Ok(conclude(&migration.show().await))
+    let survey = migration.show().await;
+    migration.describe_canary(&survey).await.iter().for_each(|line| shell.say(line));
+    Ok(conclude(&survey))
 }
 
 fn conclude(survey: &Survey) -> Outcome {

@@ -72,7 +72,13 @@ impl RestartArgs {
             despite_listeners,
             despite_loss,
         };
-        RollOrder { question, within: Duration::from_secs(within), kafka: None, despite_differences }
+        RollOrder {
+            question,
+            within: Duration::from_secs(within),
+            kafka: None,
+            despite_differences,
+            is_only_one: false,
+        }
     }
 }
 

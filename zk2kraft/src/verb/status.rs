@@ -53,7 +53,7 @@ async fn show_stages(follows: bool, shell: &Shell) -> VerbResult {
             let outcome = Outcome::done().fields(survey.newest_status().map(fields_of).unwrap_or_default());
             let outcome = outcome.field("stage", survey.stage()).field("can_be_undone", survey.can_be_undone());
             if !follows || survey.stage().is_none() {
-                lines.iter().for_each(|line| shell.say(line));
+                lines.iter().chain(&migration.describe_canary(&survey).await).for_each(|line| shell.say(line));
                 return if survey.count(|_| true) == 0 {
                     survey.require_all_machines().map(|()| outcome)
                 } else {

@@ -132,3 +132,24 @@ fn what_can_not_be_changes_nothing() {
     let twice = decided(&cluster(), &[topic(&[("segment.ms", set("1"))]), topic(&[("segment.ms", set("2"))])]);
     assert!(twice.records.is_empty() && twice.answer.iter().all(Result::is_err));
 }
+
+#[test]
+fn only_a_new_value_that_the_target_release_refuses_is_refused() {
+    let tiny = config_record(&ConfigResource::topic("orders"), "segment.bytes", Some("14".into()));
+    let before = then(&cluster(), &[tiny]);
+    let of_brokers = |value| alteration(ConfigResource::broker(None), &[("log.segment.bytes", set(value))]);
+    for (wanted, is_refused_for_4) in [
+        (topic(&[("segment.bytes", set("1048575"))]), true),
+        (topic(&[("segment.bytes", set("1048576"))]), false),
+        (topic(&[("retention.ms", set("1"))]), false),
+        (of_brokers("1048575"), true),
+        (of_brokers("1048576"), false),
+    ] {
+        let wanted = [wanted];
+        let is_refused = |target| {
+            let defaults = TopicDefaults { target, ..TopicDefaults::default() };
+            alter_configs(&before, &defaults, &BTreeSet::new(), &wanted).answer[0].is_err()
+        };
+        assert_eq!([TargetRelease::Kafka4, TargetRelease::Kafka3_9].map(is_refused), [is_refused_for_4, false]);
+    }
+}

@@ -149,6 +149,7 @@ pub(super) async fn run_with_tls(run: &Run) -> Result<(), Failure> {
 /// Two brokers with ACLs and defaults of their own. The harness itself uses the listener without a login.
 async fn prepare<'a>(run: &'a Run, protocol: &str) -> Result<Cluster<'a>, Failure> {
     let setup = Setup::brokers(2)
+        .with_jmx()
         .broker_setting(
             "listener.security.protocol.map",
             &format!("PLAINTEXT:PLAINTEXT,INTERNAL:{protocol},CLIENTS:{protocol}"),

@@ -2,7 +2,7 @@
 //! then.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use tokio::time::timeout;
 
 use crate::interop::Lab;
 use crate::interop::lab::failed;
+use crate::kafka::packages::{FRANZ_GO_VERSION, run_go};
 use crate::kafka::tail;
 
 const PACKAGE: &str = "github.com/twmb/franz-go/pkg/kgo";
-const VERSION: &str = "v1.22.3";
 
 /// The tests that need a cluster; most others don't.
 const TESTS: &str = "^(TestAddRemovePartitions|TestConsumeRegex|TestConsumeTopicRetrieval|TestDirectPartitionPurge|TestGroupETL|TestGroupSimple|\
@@ -57,10 +57,10 @@ impl FranzGo {
     pub(super) async fn build(lab: &Lab) -> Result<Self, Failure> {
         let folder = lab.folder("franz-go")?;
         lab.note("compiling the tests of franz-go");
-        let (module, program) = (format!("{PACKAGE}@{VERSION}"), folder.join("kgo.test"));
-        go(&folder, &["mod", "init", "tests"]).await?;
-        go(&folder, &["get", "-t", &module]).await?;
-        go(&folder, &["test", "-c", "-o", &program.display().to_string(), PACKAGE]).await?;
+        let (module, program) = (format!("{PACKAGE}@{FRANZ_GO_VERSION}"), folder.join("kgo.test"));
+        run_go(&folder, &["mod", "init", "tests"]).await?;
+        run_go(&folder, &["get", "-t", &module]).await?;
+        run_go(&folder, &["test", "-c", "-o", &program.display().to_string(), PACKAGE]).await?;
         Ok(Self { program })
     }
 
@@ -124,20 +124,6 @@ impl FranzGoResult {
         }
         result
     }
-}
-
-async fn go(folder: &Path, arguments: &[&str]) -> Result<(), Failure> {
-    let failed = |why: String| {
-        Failure::failed("the tests of franz-go can't be compiled")
-            .why(why)
-            .next("install Go 1.21 or newer: https://go.dev/dl")
-    };
-    let output = Command::new("go").args(arguments).current_dir(folder).kill_on_drop(true).output().await;
-    let output = output.map_err(|error| failed(format!("go: {error}")))?;
-    if output.status.success() {
-        return Ok(());
-    }
-    Err(failed(tail(&String::from_utf8_lossy(&output.stderr), TAIL_LINES)))
 }
 
 #[cfg(test)]

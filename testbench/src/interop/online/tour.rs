@@ -149,6 +149,7 @@ pub async fn tour(shell: &Shell) -> Result<Tour, Failure> {
 fn spec(kafka: &Kafka) -> ClusterSpec {
     let mut spec = ClusterSpec::new(kafka, 2);
     spec.chroot = "/kafka".to_owned();
+    spec.has_jmx = true;
     spec.extra.set("offsets.topic.replication.factor", 2);
     spec.extra.set("transaction.state.log.replication.factor", 2);
     spec

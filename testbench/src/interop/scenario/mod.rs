@@ -1,4 +1,4 @@
-//! Chooses and runs the scenarios of `interop faults` and `interop hostile`.
+//! Chooses and runs the scenarios of `interop clients`, `interop faults` and `interop hostile`.
 
 mod report;
 
@@ -92,6 +92,7 @@ mod tests {
     use zk2kraft::wording::FailureText as _;
 
     use super::*;
+    use crate::interop::clients::CLIENTS;
     use crate::interop::faults::FAULTS;
     use crate::interop::hostile::ATTACKS;
 
@@ -113,7 +114,7 @@ mod tests {
     #[test]
     fn every_scenario_is_documented() {
         let page = include_str!("../../../../docs/testbench.md");
-        for Scenario { name, .. } in FAULTS.scenarios.iter().chain(ATTACKS.scenarios) {
+        for Scenario { name, .. } in FAULTS.scenarios.iter().chain(ATTACKS.scenarios).chain(CLIENTS.scenarios) {
             assert!(page.contains(&format!("\n| `{name}` |")), "docs/testbench.md has no row for {name}");
         }
     }

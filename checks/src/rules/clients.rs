@@ -1,0 +1,179 @@
+//! Rules for the clients that Kafka 4 no longer serves (KIP-896).
+//!
+//! They are found by the requests that brokers have counted by version, which every release does. A broker's own list of deprecated
+//! versions only adds the clients' software, because it has changed between releases: 3.7 deprecates versions that Kafka 4 has kept.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use kafka_config::kraft_mode::TargetRelease;
+use metadata_core::foreign_text::Printable;
+use metadata_core::id::NodeId;
+
+use crate::{Code, Facts, Finding, RequestCount, RequestCounts, Subject};
+
+/// The requests of Kafka 3.9 whose first versions Kafka 4 refuses, each with the oldest that it accepts.
+/// `testbench/tests/config_defs_jars.rs` checks the table against both releases.
+pub const OLDEST_VERSIONS: [(&str, i16); 19] = [
+    ("AlterReplicaLogDirs", 1),
+    ("CreateAcls", 1),
+    ("CreateDelegationToken", 1),
+    ("CreateTopics", 2),
+    ("DeleteAcls", 1),
+    ("DeleteTopics", 1),
+    ("DescribeAcls", 1),
+    ("DescribeConfigs", 1),
+    ("DescribeDelegationToken", 1),
+    ("DescribeLogDirs", 1),
+    ("ExpireDelegationToken", 1),
+    ("Fetch", 4),
+    ("ListOffsets", 1),
+    ("OffsetCommit", 2),
+    ("OffsetFetch", 1),
+    ("OffsetForLeaderEpoch", 2),
+    ("Produce", 3),
+    ("RenewDelegationToken", 1),
+    ("WriteTxnMarkers", 1),
+];
+
+/// A single request raises a rate to 1/900 per second, which is still 2e-45 a day later. So a lower rate shows a day without any,
+/// although the counts only begin anew when a broker is restarted.
+const RATE_AFTER_A_DAY: f64 = 1e-45;
+
+const GO_TO_3_9: &str = "or go to Kafka 3.9, which serves them all: see docs/kafka-4.md";
+
+pub(super) fn old_clients(facts: &Facts) -> Vec<Finding> {
+    let counted: Vec<_> = counts_of(facts).filter_map(|(id, counts)| Some((id, counts.as_ref().ok()?))).collect();
+    let Some(shortest) = counted.iter().map(|(_, counts)| counts.uptime).min() else { return Vec::new() };
+    let (period, subject) = (describe_period(shortest), || Subject::Other("the clients".to_owned()));
+    let [recent, earlier] = [true, false].map(|is_recent| list_refused(&counted, is_recent));
+    let mut found = Vec::new();
+    if !recent.is_empty() {
+        let cause = format!("Kafka 4 refuses these requests, which the brokers have counted for {period}:{recent}");
+        let remedy = format!(
+            "upgrade these clients, or raise the version that they are set to; this ends a day after their last such request, \
+             or with {}; {GO_TO_3_9}",
+            how_to_accept(Code::OldClients)
+        );
+        found.push(Finding::with_lines(Code::OldClients, subject(), cause, remedy));
+    }
+    if !earlier.is_empty() {
+        let cause = format!("Kafka 4 refuses these requests, of which none has come for a day:{earlier}");
+        let remedy = "make sure that these clients are gone, and don't only run less often".to_owned();
+        found.push(Finding::with_lines(Code::OldClientsEarlier, subject(), cause, remedy));
+    }
+    if found.is_empty() {
+        let cause = format!("the brokers have counted requests for {period}, and none that Kafka 4 refuses");
+        found.push(Finding::new(
+            Code::ClientsCounted,
+            subject(),
+            cause,
+            "check yourself the clients that have not run in that time",
+        ));
+    }
+    found
+}
+
+pub(super) fn unknown_clients(facts: &Facts) -> Vec<Finding> {
+    let remedy = format!(
+        "look at the metric DeprecatedRequestsPerSec or at your clients' versions yourself, and add {}; {GO_TO_3_9}",
+        how_to_accept(Code::ClientsUnknown)
+    );
+    let finding = |(id, counts): (NodeId, &Result<_, String>)| {
+        let cause = format!("it is not known whether it has clients that Kafka 4 refuses: {}", counts.as_ref().err()?);
+        Some(Finding::new(Code::ClientsUnknown, id, cause, &remedy))
+    };
+    counts_of(facts).filter_map(finding).collect()
+}
+
+fn counts_of(facts: &Facts) -> impl Iterator<Item = (NodeId, &Result<RequestCounts, String>)> {
+    let machines = facts.machines.iter().filter(|_| facts.controllers.target == TargetRelease::Kafka4);
+    machines.filter_map(|machine| Some((machine.broker?, machine.requests.as_ref()?)))
+}
+
+fn how_to_accept(code: Code) -> String {
+    format!("accept = [\"{}\"] at the top of zk2kraft.toml", code.name())
+}
+
+/// A line for each refused version that has come within the last day, or for each that has not.
+fn list_refused(counted: &[(NodeId, &RequestCounts)], is_recent: bool) -> String {
+    let mut all = BTreeMap::<_, (u64, BTreeSet<_>, BTreeSet<_>)>::new();
+    for (id, counts) in counted {
+        for ((request, version), RequestCount { count, rate, software }) in &counts.by_version {
+            let is_refused = OLDEST_VERSIONS.iter().any(|(name, oldest)| name == request && version < oldest);
+            let has_ended = *rate > 0.0 && *rate < RATE_AFTER_A_DAY;
+            if is_refused && has_ended != is_recent {
+                let (sum, brokers, senders) = all.entry((request, version)).or_default();
+                *sum = sum.saturating_add(*count);
+                brokers.insert(id);
+                senders.extend(software.iter().map(String::as_str));
+            }
+        }
+    }
+    let line = |((request, version), (sum, brokers, senders)): (_, (_, BTreeSet<&NodeId>, BTreeSet<&str>))| {
+        let place = match Vec::from_iter(brokers).as_slice() {
+            [id] => format!("broker {id}"),
+            several => format!("{} brokers", several.len()),
+        };
+        let senders = Some(Vec::from_iter(senders).join(", ")).filter(|it| !it.is_empty());
+        let senders = Printable(senders.unwrap_or_else(|| "software that gives no name".to_owned()));
+        format!("\n  {request} version {version}: {sum} at {place}, from {senders}")
+    };
+    all.into_iter().map(line).collect()
+}
+
+fn describe_period(period: Duration) -> String {
+    match period.as_secs() / 60 {
+        0 => "less than a minute".to_owned(),
+        minutes @ ..120 => format!("{minutes} min"),
+        minutes @ ..2880 => format!("{} h", minutes / 60),
+        minutes => format!("{} days", minutes / 1440),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{MachineFacts, Stage, check};
+
+    fn facts_with(requests: Result<(&str, i16, f64), &str>) -> Facts {
+        let counts = requests.map_err(str::to_owned).map(|(request, version, rate)| RequestCounts {
+            uptime: Duration::from_secs(3 * 86_400),
+            by_version: [(
+                (request.to_owned(), version),
+                RequestCount { count: 7, rate, software: ["a\n1".into()].into() },
+            )]
+            .into(),
+        });
+        let machine = MachineFacts { requests: Some(counts), ..MachineFacts::new("b", Some(NodeId(1))) };
+        Facts { machines: vec![machine], ..Facts::default() }
+    }
+
+    #[test]
+    fn a_restart_into_kafka_4_is_refused_while_old_clients_are_there_or_unknown() {
+        let after = |hours: f64| (-4.0 * hours).exp() / 900.0;
+        for (requests, expected) in [
+            (Ok(("Produce", 2, 5.0)), Code::OldClients),
+            (Ok(("Produce", 2, 0.0)), Code::OldClients),
+            (Ok(("Produce", 2, after(24.0))), Code::OldClients),
+            (Ok(("Produce", 2, after(25.0))), Code::OldClientsEarlier),
+            (Ok(("Produce", 3, 5.0)), Code::ClientsCounted),
+            (Ok(("JoinGroup", 0, 5.0)), Code::ClientsCounted),
+            (Err("no JMX"), Code::ClientsUnknown),
+        ] {
+            let mut facts = facts_with(requests);
+            let codes = |facts: &Facts| check(Stage::Restart, facts).iter().map(|it| it.code).collect::<Vec<_>>();
+            assert_eq!(codes(&facts), [expected], "{requests:?}");
+            facts.accepted = [expected].into();
+            assert_eq!(codes(&facts).is_empty(), Code::ACCEPTABLE.contains(&expected), "{requests:?}");
+            (facts.accepted, facts.controllers.target) = (BTreeSet::new(), TargetRelease::Kafka3_9);
+            assert_eq!(codes(&facts), [], "{requests:?}");
+        }
+    }
+
+    #[test]
+    fn the_finding_has_the_period_the_count_and_the_software() {
+        let cause = old_clients(&facts_with(Ok(("Fetch", 3, 1.0)))).remove(0).cause;
+        assert!(cause.ends_with("for 3 days:\n  Fetch version 3: 7 at broker 1, from a\\n1"), "{cause}");
+    }
+}

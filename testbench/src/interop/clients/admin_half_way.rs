@@ -1,0 +1,169 @@
+//! Admin clients create topics, add partitions and delete topics while some brokers run in KRaft mode and the others don't.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use controller::failure::Failure;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use kafka_protocol::messages::CreateTopicsRequest;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use store_zk::client::{ZkAcl, ZkOp};
+
+use super::programs::ClientPrograms;
+use crate::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, accepted, topic_name};
+use crate::interop::broker_mode::in_kraft_mode;
+use crate::kafka::{KafkaServer, Program, Properties, Release, ServerSpec};
+
+const CLIENTS: [&str; 4] = ["librdkafka", "franz-go", "sarama@2.1.0", "kafka-python"];
+
+/// How often each kind of change is made.
+const ROUNDS: usize = 34;
+
+const CLIENTS_AT_ONCE: usize = 4;
+
+/// How long a change may take to reach a broker.
+const SETTLED_AFTER: Duration = Duration::from_secs(2);
+
+/// The errors that docs/kafka-4.md announces, in the words of each library, and whether the change may have been carried out.
+const ANNOUNCED: [(&str, bool); 7] = [
+    ("NOT_CONTROLLER", false),
+    ("not the correct controller", false),
+    ("NotControllerError", false),
+    ("_DESTROY_BROKER", true),
+    ("deadline exceeded", true),
+    ("connection has died", true),
+    ("not in current metadata", false),
+];
+
+/// Measures whenever one of `stops` of these many brokers run in KRaft mode.
+pub(super) async fn run(run: &Run, brokers: u8, stops: &[usize]) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(brokers.into())).await?;
+    cluster.fill_topic("orders", &[&[0, 1], &[1, 2]], 10).await?;
+    cluster.take_over().await?;
+    let programs = ClientPrograms::install(&cluster).await?;
+    for restarted in 1..=stops.last().copied().unwrap_or_default() {
+        // The clients' topics have a single replica.
+        cluster.move_to_kraft_mode(restarted - 1, &["--despite-partitions"]).await?;
+        if stops.contains(&restarted) {
+            check_all_clients(&cluster, &programs, restarted, &ANNOUNCED).await?;
+        }
+    }
+    cluster.check_works().await
+}
+
+/// The same for Kafka's own migration, with one of three brokers. Its brokers have migration settings, and forward these requests.
+pub(super) async fn run_with_kafkas_controller(run: &Run) -> Result<(), Failure> {
+    const CLUSTER_ID: &str = "px2T8tQaQtyku9b1moS7dQ";
+    let mut cluster =
+        Cluster::prepare(run, Setup::brokers(3).broker_setting("inter.broker.protocol.version", "3.9")).await?;
+    cluster.use_migration_settings();
+    let id = format!(r#"{{"version":"1","id":"{CLUSTER_ID}"}}"#);
+    let znodes = [("/cluster", String::new()), ("/cluster/id", id)];
+    cluster.zookeeper.write(znodes.map(|(path, data)| ZkOp::create(path, data, ZkAcl::world_all())).into()).await?;
+    let voters = &cluster.controllers.voters;
+    let settings = Properties::new()
+        .with("process.roles", "controller")
+        .with("node.id", FIRST_CONTROLLER)
+        .with("controller.quorum.voters", voters)
+        .with("controller.listener.names", "CONTROLLER")
+        .with("listeners", voters.0.values().map(|it| format!("CONTROLLER://{it}")).collect::<String>())
+        .with("inter.broker.listener.name", "PLAINTEXT")
+        .with("log.dirs", run.folder.join("kafkas-log").display())
+        .with("zookeeper.connect", cluster.zookeeper.server.address())
+        .with("zookeeper.metadata.migration.enable", true);
+    let (kafka, file) = (run.lab.kafka(Release::V3_9).await?, run.folder.join("format.properties"));
+    settings.write(&file).map_err(Failure::unwritten(&file))?;
+    let format = ["format", "--cluster-id", CLUSTER_ID, "--config", &file.display().to_string()];
+    kafka.run(Program::Storage, &format, "").await.map_err(Failure::failed)?;
+    let controller = KafkaServer::start(ServerSpec::new(&kafka, "controller", &run.folder, settings)).await;
+    let mut controller = controller.map_err(Failure::failed)?;
+    cluster.start_brokers().await?;
+    let has_migrated = |log: &str| log.contains("to DUAL_WRITE state");
+    controller.wait_for(has_migrated, 4 * REACTION_MAX, "migrate").await.map_err(Failure::failed)?;
+    let first = &mut cluster.brokers[0];
+    first.stop().await?;
+    in_kraft_mode(&mut first.settings, 0);
+    first.settings.remove("authorizer.class.name");
+    first.start().await?;
+    cluster.wait_until_in_sync().await?;
+    check_all_clients(&cluster, &ClientPrograms::install(&cluster).await?, 1, &[]).await
+}
+
+/// The rates are only reported, because they depend on which broker a client happens to ask.
+async fn check_all_clients(
+    cluster: &Cluster<'_>,
+    programs: &ClientPrograms<'_>,
+    restarted: usize,
+    announced: &[(&str, bool)],
+) -> Result<(), Failure> {
+    for client in CLIENTS {
+        let [lasting, new] = measure(cluster, programs, client, restarted).await?;
+        let is_announced = |(error, is_done): &(String, bool)| {
+            announced.iter().any(|(words, may_be_done)| error.contains(words) && (*may_be_done || !is_done))
+        };
+        let holds = lasting.failures.keys().chain(new.failures.keys()).all(is_announced);
+        let promise =
+            format!("with {restarted} of {} in KRaft mode, {client} fails only as announced", cluster.brokers.len());
+        cluster.run.check(&promise, holds, format_args!("one client: {lasting}; a new one each time: {new}"));
+    }
+    Ok(())
+}
+
+#[derive(Default)]
+struct Tally {
+    succeeded: usize,
+    /// How often each error came, and whether the change was carried out all the same.
+    failures: BTreeMap<(String, bool), usize>,
+}
+
+impl fmt::Display for Tally {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}", self.succeeded, self.succeeded + self.failures.values().sum::<usize>())?;
+        self.failures.iter().try_for_each(|((error, is_done), count)| {
+            write!(f, ", {count} times {error}{}", if *is_done { " although it was done" } else { "" })
+        })
+    }
+}
+
+/// The changes of one client that lasts, and the creations of new ones.
+async fn measure(
+    cluster: &Cluster<'_>,
+    programs: &ClientPrograms<'_>,
+    client: &str,
+    stop: usize,
+) -> Result<[Tally; 2], Failure> {
+    // It runs in ZooKeeper mode, and so names a node that takes these requests.
+    let last = cluster.brokers.last().map_or(0, |it| it.id);
+    let names = |kind: &str| -> Vec<_> {
+        (0..ROUNDS).map(|it| format!("{}-{stop}-{kind}-{it}", client.replace('@', "-"))).collect()
+    };
+    let (new, old, single, mut tallies) = (names("new"), names("old"), names("single"), <[Tally; 2]>::default());
+    let topic = |name: &String| {
+        CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(1)
+    };
+    let create = CreateTopicsRequest::default().with_topics(old.iter().map(topic).collect()).with_timeout_ms(30_000);
+    let created = cluster.client.ask_controller(last, &create, 5).await;
+    created.and_then(|it| it.topics.iter().try_for_each(|it| accepted(it.error_code))).map_err(Failure::failed)?;
+    for (action, topics, partitions_afterwards, per_client) in
+        [("create", &new, 1, ROUNDS), ("grow", &old, 2, ROUNDS), ("delete", &old, 0, ROUNDS), ("create", &single, 1, 1)]
+    {
+        let acts = topics.chunks(per_client).map(|some| programs.act(client, action, some));
+        let errors: Vec<_> = stream::iter(acts).buffered(CLIENTS_AT_ONCE).try_concat().await?;
+        if errors.iter().any(Option::is_some) {
+            tokio::time::sleep(SETTLED_AFTER).await;
+        }
+        let partitions = cluster.client.metadata(last).await.map_err(Failure::failed)?.partitions;
+        let tally = &mut tallies[usize::from(per_client == 1)];
+        for (topic, error) in topics.iter().zip(errors) {
+            let is_done = partitions.iter().filter(|it| it.topic == *topic).count() == partitions_afterwards;
+            match error {
+                None => tally.succeeded += 1,
+                Some(error) => {
+                    *tally.failures.entry((format!("{:.55}", error.replace(topic, "TOPIC")), is_done)).or_default() += 1
+                }
+            }
+        }
+    }
+    Ok(tallies)
+}

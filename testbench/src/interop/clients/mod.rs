@@ -1,0 +1,29 @@
+//! What the jump to Kafka 4 does to real clients of several languages and ages, and whether `check` says so beforehand.
+
+mod admin_half_way;
+mod new_release;
+mod old_clients;
+mod programs;
+
+use super::scenario::{Catalog, Scenario};
+
+pub(super) const CLIENTS: Catalog = Catalog {
+    name: "clients",
+    scenarios: &[
+        Scenario { name: "old-clients", labels: &["W9", "W11", "W12"], run: |run| Box::pin(old_clients::run(run)) },
+        Scenario { name: "kafka-3-9", labels: &[], run: |run| Box::pin(old_clients::run_to_3_9(run)) },
+        Scenario {
+            name: "new-release",
+            labels: &["W4", "W8", "W14", "W16", "W19", "W22", "N3"],
+            run: |run| Box::pin(new_release::run(run)),
+        },
+        Scenario { name: "admin-of-three", labels: &["W13"], run: |run| Box::pin(admin_half_way::run(run, 3, &[1])) },
+        Scenario { name: "admin-of-nine", labels: &["W13"], run: |run| Box::pin(admin_half_way::run(run, 9, &[1, 8])) },
+        Scenario {
+            name: "admin-with-kafkas",
+            labels: &["W13"],
+            run: |run| Box::pin(admin_half_way::run_with_kafkas_controller(run)),
+        },
+    ],
+    sample: &["new-release"],
+};

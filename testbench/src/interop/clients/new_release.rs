@@ -1,0 +1,120 @@
+//! What Kafka 4 would not start with is named before a broker is stopped, and what it does by default stays as it was.
+
+use controller::failure::Failure;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest};
+use metadata_core::image::ConfigResourceType;
+use store_zk::client::{ZkAcl, ZkOp};
+
+use super::programs::ClientPrograms;
+use crate::harness::{Cluster, Machines, REACTION_MAX, Run, Setup, accepted, eventually, topic_name, until};
+
+const RESERVED: &str = "__cluster_metadata";
+const CHECK: [&str; 2] = ["check", "--rehearse=false"];
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    // With any list of reporters, even an empty one, Kafka 4 has no JmxReporter.
+    let mut cluster = Cluster::start(run, Setup::brokers(2).with_jmx().broker_setting("metric.reporters", "")).await?;
+    cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
+    cluster.client.create_topic(0, "clients", &[&[0, 1]]).await?;
+    let (mut machines, file) = (Machines::new(run).await?, cluster.brokers[0].zookeeper_mode_file());
+    machines.init(&mut cluster, &file).await?;
+    check_before_takeover(&cluster, &machines).await?;
+    machines.require(&mut cluster, &["migrate", "--until", "takeover", "--yes"]).await?;
+    check_tiny_segments(&mut cluster, &mut machines).await?;
+
+    let first = machines.require(&mut cluster, &["migrate", "--within", "180"]).await?;
+    let has_stopped = machines.broker_starts.len() == 1 && first.text.contains("is the first in KRaft mode. It leads");
+    run.check("`migrate` stops after the first broker, and shows its counters", has_stopped, &first);
+    run.check(
+        "that broker still has JmxReporter",
+        first.text.contains("failed logins: 0"),
+        "by its count of failed logins",
+    );
+    set_segment_bytes(&cluster, "100000").await?;
+    until("the controllers see that", async || names_tiny_segments(&machines).await).await?;
+    let back = machines.run(&mut cluster, &["rollback", "--yes"]).await?;
+    let is_back = back.succeeded() && cluster.is_governed_by_broker().await;
+    run.check("one command goes back from there, whatever Kafka 4 could not start with", is_back, back);
+    set_segment_bytes(&cluster, "1048576").await?;
+
+    machines.require(&mut cluster, &["migrate", "--yes"]).await?;
+    let error = ClientPrograms::install(&cluster).await?.act_once("librdkafka", "write-ahead").await?;
+    run.check("a message stamped two hours ahead is taken", error.is_none(), error.as_deref().unwrap_or("it is"));
+    let sessions = run.shell("cat etc/controller-*.properties | grep '^broker.session.timeout.ms=' | xargs")?;
+    run.check("brokers may be silent as long as before", sessions.matches("=40000").count() == 3, sessions.trim());
+    cluster.check_works().await
+}
+
+async fn check_before_takeover(cluster: &Cluster<'_>, machines: &Machines<'_>) -> Result<(), Failure> {
+    let Cluster { run, zookeeper, client, .. } = cluster;
+    // Brokers have refused to create a topic of that name only since Kafka 3.4.
+    let assignment = r#"{"version":3,"partitions":{"0":[0,1]},"adding_replicas":{},"removing_replicas":{}}"#;
+    let create = |path: &str, data: &str| ZkOp::create(path, data.to_owned(), ZkAcl::world_all());
+    zookeeper
+        .write(vec![create(&format!("/brokers/topics/{RESERVED}"), assignment), create("/CruiseControlBrokerList", "")])
+        .await?;
+    let directory = cluster.brokers[0].log_dirs[0].join(format!("{RESERVED}-0"));
+    until("the topic has a directory", async || directory.join("partition.metadata").exists()).await?;
+    run.shell(
+        "cp broker-1.properties original && echo replica.selector.class=com.example.Selector >> broker-1.properties",
+    )?;
+    let check = machines.operator.run(&CHECK).await?;
+    run.shell("cp original broker-1.properties")?;
+    for (promise, expected) in [
+        ("a class that the new release lacks is a blocker", "CLASS_MISSING  broker 1"),
+        ("so is a topic with the name of the metadata log", "TOPIC_NAME_RESERVED"),
+        ("Cruise Control is named before the takeover", "kafka.broker.failure.detection.enable"),
+    ] {
+        run.check(promise, check.was_refused() && check.text.contains(expected), expected);
+    }
+    let advice: Vec<_> = check.text.lines().filter(|line| line.contains(&format!("{RESERVED}-0"))).collect();
+    run.check("no advice is about that topic's directories", advice.is_empty(), advice.join("; "));
+
+    let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(RESERVED)]).with_timeout_ms(30_000);
+    let deleted = client.ask_controller(0, &delete, 4).await;
+    deleted.and_then(|it| it.responses.iter().try_for_each(|it| accepted(it.error_code))).map_err(Failure::failed)?;
+    until("its directory is gone", async || !directory.exists()).await
+}
+
+async fn check_tiny_segments(cluster: &mut Cluster<'_>, machines: &mut Machines<'_>) -> Result<(), Failure> {
+    let run = cluster.run;
+    let config = CreatableTopicConfig::default().with_name("segment.bytes".into()).with_value(Some("100000".into()));
+    let topic =
+        CreatableTopic::default().with_name(topic_name("tiny")).with_num_partitions(1).with_replication_factor(2);
+    let create =
+        CreateTopicsRequest::default().with_topics(vec![topic.with_configs(vec![config])]).with_timeout_ms(30_000);
+    let answer = cluster.client.ask_controller(0, &create, 5).await.map_err(Failure::failed)?;
+    let codes: Vec<_> = answer.topics.iter().map(|it| it.error_code).collect();
+    let is_refused = codes == [ResponseError::InvalidConfig.code()];
+    run.check("the controllers refuse segments that Kafka 4 refuses", is_refused, format_args!("error {codes:?}"));
+
+    set_segment_bytes(cluster, "100000").await?;
+    let is_named = async || names_tiny_segments(machines).await;
+    run.check(
+        "`status` names those that a broker has written",
+        eventually(REACTION_MAX, is_named).await,
+        "topic orders",
+    );
+    let migrate = machines.run(cluster, &["migrate", "--within", "3"]).await?;
+    let has_waited =
+        migrate.was_refused() && migrate.text.contains("segment.bytes") && machines.broker_starts.is_empty();
+    run.check("no broker is restarted meanwhile", has_waited, migrate);
+    set_segment_bytes(cluster, "1048576").await
+}
+
+async fn names_tiny_segments(machines: &Machines<'_>) -> bool {
+    machines.operator.status().await["warnings"].to_string().contains("segment.bytes")
+}
+
+/// A broker in ZooKeeper mode writes that itself.
+async fn set_segment_bytes(cluster: &Cluster<'_>, bytes: &'static str) -> Result<(), Failure> {
+    let config = AlterableConfig::default().with_name("segment.bytes".into()).with_value(Some(bytes.into()));
+    let resource = AlterConfigsResource::default().with_resource_type(ConfigResourceType::Topic.code());
+    let resource = resource.with_resource_name("orders".into()).with_configs(vec![config]);
+    let answer =
+        cluster.client.ask(1, &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1).await;
+    answer.and_then(|it| it.responses.iter().try_for_each(|it| accepted(it.error_code))).map_err(Failure::failed)
+}

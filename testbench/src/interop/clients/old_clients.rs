@@ -1,0 +1,98 @@
+//! Clients of several ages write and read in each stage. `check` must name exactly those that Kafka 4 turns away.
+
+use controller::failure::Failure;
+use futures::future::try_join_all;
+
+use super::programs::ClientPrograms;
+use crate::harness::{Cluster, Machines, Run, Setup};
+use crate::kafka::Release;
+
+/// The old ones come last, because a broker's counts only grow. Telegraf sets sarama to 0.10.2 by default.
+const CLIENTS: [&str; 7] = [
+    "librdkafka",
+    "franz-go",
+    "kafka-python",
+    "sarama@2.1.0",
+    "sarama@0.10.2.0",
+    "kafka-python@0.10.1",
+    "librdkafka@0.9.0",
+];
+
+async fn start(run: &Run, release: Release) -> Result<(Cluster<'_>, Machines<'_>, ClientPrograms<'_>), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2).with_jmx()).await?;
+    cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
+    cluster.client.create_topic(0, "clients", &[&[0, 1]]).await?;
+    let (mut machines, file) = (Machines::with_release(run, release).await?, cluster.brokers[0].zookeeper_mode_file());
+    machines.init(&mut cluster, &file).await?;
+    let programs = ClientPrograms::install(&cluster).await?;
+    Ok((cluster, machines, programs))
+}
+
+/// The lines of `check` with the requests that Kafka 4 would refuse, and their counts.
+async fn find_refused_requests(machines: &Machines<'_>) -> Result<Vec<String>, Failure> {
+    let check = machines.operator.run(&["check", "--rehearse=false", "--json"]).await?;
+    let findings = check.object()["findings"].as_array().cloned().unwrap_or_default();
+    let find = |code: &str| findings.iter().find(|it| it["code"] == code).and_then(|it| it["cause"].as_str());
+    let cause = find("OLD_CLIENTS").or(find("CLIENTS_COUNTED"));
+    let cause = cause.ok_or_else(|| Failure::failed("`check` has counted no requests").why(check.text.clone()))?;
+    Ok(cause.lines().skip(1).map(|line| line.trim().to_owned()).collect())
+}
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let (mut cluster, mut machines, programs) = start(run, Release::V4).await?;
+    let (mut known, mut predictions) = (find_refused_requests(&machines).await?, Vec::new());
+    run.check("our own requests are not taken for an old client's", known.is_empty(), known.join("; "));
+    for client in CLIENTS {
+        let error = programs.act_once(client, "use").await?;
+        run.check(&format!("{client} works on ZooKeeper"), error.is_none(), error.as_deref().unwrap_or("it does"));
+        let refused = find_refused_requests(&machines).await?;
+        predictions.push(refused.iter().filter(|line| !known.contains(line)).cloned().collect::<Vec<_>>().join("; "));
+        known = refused;
+    }
+    let migrate = machines.run(&mut cluster, &["migrate", "--yes"]).await?;
+    let is_refused = migrate.was_refused() && migrate.text.contains("OLD_CLIENTS") && !machines.has_our_controller();
+    run.check("`migrate` refuses before it starts a controller", is_refused, migrate);
+
+    let refusing = machines.edit_file("\n[controllers]", "accept = [\"OLD_CLIENTS\"]\n[controllers]")?;
+    machines.require(&mut cluster, &["migrate", "--until", "takeover", "--yes"]).await?;
+    check_clients(run, &programs, "after the takeover", &vec![String::new(); CLIENTS.len()]).await?;
+    let accepting = machines.edit_file("accept = [\"OLD_CLIENTS\"]\n", "\n")?;
+    let restart = machines.run(&mut cluster, &["migrate", "--yes"]).await?;
+    let is_refused = restart.text.contains("Kafka 4 refuses") && machines.broker_starts.is_empty();
+    run.check("each restart looks for them again", is_refused, restart);
+    machines.edit_file(&refusing, &accepting)?;
+
+    for (stage, when) in [("brokers", "with brokers of Kafka 4"), ("finish", "at the end")] {
+        machines.require(&mut cluster, &["migrate", "--until", stage, "--yes"]).await?;
+        check_clients(run, &programs, when, &predictions).await?;
+    }
+    cluster.check_works().await
+}
+
+/// A client with an empty prediction must work, and any other must fail.
+async fn check_clients(
+    run: &Run,
+    programs: &ClientPrograms<'_>,
+    when: &str,
+    predictions: &[String],
+) -> Result<(), Failure> {
+    let errors = try_join_all(CLIENTS.map(|client| programs.act_once(client, "use"))).await?;
+    for ((client, prediction), error) in CLIENTS.iter().zip(predictions).zip(errors) {
+        let expected =
+            if prediction.is_empty() { "works".to_owned() } else { format!("fails, as predicted by {prediction}") };
+        let promise = format!("{when} {client} {expected}");
+        run.check(&promise, prediction.is_empty() == error.is_none(), error.as_deref().unwrap_or("it works"));
+    }
+    Ok(())
+}
+
+/// The other way out for a cluster with old clients.
+pub(super) async fn run_to_3_9(run: &Run) -> Result<(), Failure> {
+    let (mut cluster, mut machines, programs) = start(run, Release::V3_9).await?;
+    let all_work = vec![String::new(); CLIENTS.len()];
+    check_clients(run, &programs, "on ZooKeeper", &all_work).await?;
+    let migrate = machines.require(&mut cluster, &["migrate", "--yes", "--json"]).await?;
+    run.check("`migrate` ends, and nothing had to be accepted", migrate.object()["stage"].is_null(), "it does");
+    check_clients(run, &programs, "under Kafka 3.9's own controllers", &all_work).await?;
+    cluster.check_works().await
+}

@@ -1,0 +1,90 @@
+//! The programs in `testbench/python/clients.py` and `testbench/go`, which use a cluster with one of four libraries.
+
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
+
+use controller::failure::{Failure, blocking};
+use tokio::process::Command;
+use tokio::sync::OnceCell;
+use tokio::time::timeout;
+
+use crate::harness::{Cluster, Run};
+use crate::interop::lab::failed;
+use crate::kafka::packages::{FRANZ_GO_VERSION, LIBRDKAFKA, install_python_package, run_go};
+use crate::kafka::{Release, tail};
+
+/// The releases that most installations from before Kafka 4 have.
+const KAFKA_PYTHON: &str = "kafka-python==2.0.2";
+const SARAMA: &str = "github.com/Shopify/sarama@v1.30.0";
+
+/// Each program gives up on a topic within half a minute, and few topics take that long.
+const RUN_MAX: Duration = Duration::from_secs(600);
+
+pub(super) struct ClientPrograms<'a> {
+    run: &'a Run,
+    bootstrap: String,
+    python_path: String,
+    /// It is compiled when it is first needed.
+    go_program: OnceCell<PathBuf>,
+}
+
+impl<'a> ClientPrograms<'a> {
+    pub(super) async fn install(cluster: &Cluster<'a>) -> Result<Self, Failure> {
+        let (run, shell) = (cluster.run, cluster.run.lab.shell().clone());
+        let cache = run.lab.kafka(Release::V3_9).await?.folder().to_owned();
+        let install = move || {
+            let folders =
+                [LIBRDKAFKA, KAFKA_PYTHON].map(|it| install_python_package(it, &cache, &|line| shell.note(line)));
+            let folders = folders.into_iter().map(|it| it.map(|folder| folder.display().to_string()));
+            folders.collect::<Result<Vec<_>, _>>().map_err(failed("Python's clients are missing"))
+        };
+        let python_path = blocking("Python's clients are missing", install).await?.join(":");
+        let addresses: Vec<_> = cluster.brokers.iter().map(|it| it.address.as_str()).collect();
+        Ok(Self { run, bootstrap: addresses.join(","), python_path, go_program: OnceCell::new() })
+    }
+
+    async fn compile_go_program(&self) -> Result<PathBuf, Failure> {
+        let folder = self.run.lab.folder("go-clients")?;
+        let source = folder.join("main.go");
+        std::fs::write(&source, include_str!("../../../go/main.go")).map_err(Failure::unwritten(&source))?;
+        let franz_go = format!("github.com/twmb/franz-go@{FRANZ_GO_VERSION}");
+        for arguments in [&["mod", "init", "clients"][..], &["get", SARAMA, &franz_go], &["build", "-mod=mod"]] {
+            run_go(&folder, arguments).await?;
+        }
+        Ok(folder.join("clients"))
+    }
+
+    /// Has one process of a client act on each topic in turn, and returns its error for each, if any. `client` is a library, perhaps with
+    /// the version of Kafka that it is set to, as in `sarama@2.1.0`.
+    pub(super) async fn act(
+        &self,
+        client: &str,
+        action: &str,
+        topics: &[String],
+    ) -> Result<Vec<Option<String>>, Failure> {
+        let mut command = if client.starts_with("sarama") || client == "franz-go" {
+            Command::new(self.go_program.get_or_try_init(|| self.compile_go_program()).await?)
+        } else {
+            let mut python = Command::new("python3");
+            python.env("PYTHONPATH", &self.python_path).args(["-c", include_str!("../../../python/clients.py")]);
+            python
+        };
+        command.args([client, action, &self.bootstrap]).args(topics).stdin(Stdio::null()).kill_on_drop(true);
+        let broken = |why: String| Failure::failed(format!("{client} did not get through `{action}`")).why(why);
+        let output = timeout(RUN_MAX, command.output()).await.map_err(|_| broken("it hangs".to_owned()))?;
+        let output = output.map_err(|error| broken(error.to_string()))?;
+        let printed = String::from_utf8_lossy(&output.stdout);
+        let error_of = |topic: &String| {
+            let result = printed.lines().find_map(|line| line.strip_prefix(topic.as_str())?.strip_prefix(' '));
+            let result = result.ok_or_else(|| broken(tail(&String::from_utf8_lossy(&output.stderr), 5)))?;
+            Ok((result != "ok").then(|| result.to_owned()))
+        };
+        topics.iter().map(error_of).collect()
+    }
+
+    /// The same for the topic `clients`.
+    pub(super) async fn act_once(&self, client: &str, action: &str) -> Result<Option<String>, Failure> {
+        Ok(self.act(client, action, &["clients".to_owned()]).await?.pop().flatten())
+    }
+}
