@@ -149,6 +149,9 @@ fn field<'a>(line: &'a str, key: &str) -> Option<&'a str> {
     line.split('\t').find_map(|field| field.trim().strip_prefix(key)?.strip_prefix(':')).map(str::trim)
 }
 
+/// The default of Kafka 3.9. Kafka's tool lists it once a broker's file spells it out, as the one for KRaft mode does.
+const KEPT_DEFAULT: &str = "message.timestamp.after.max.ms=9223372036854775807";
+
 /// Topics with their ids, their configs one by one, and their partitions. Leaders are left out because they change, and
 /// in-sync replicas are compared as a set.
 fn topics(printed: &str) -> BTreeSet<String> {
@@ -158,7 +161,7 @@ fn topics(printed: &str) -> BTreeSet<String> {
         let value = |key| field(line, key).unwrap_or_default();
         if field(line, "PartitionCount").is_some() {
             lines.insert(format!("{topic} id {} partitions {}", value("TopicId"), value("PartitionCount")));
-            for config in configs(value("Configs")) {
+            for config in configs(value("Configs")).into_iter().filter(|it| *it != KEPT_DEFAULT) {
                 lines.insert(format!("{topic} config {config}"));
             }
         } else {

@@ -177,7 +177,7 @@ const EXPLANATIONS: &[Explanation] = &[
     Explanation {
         name: "the limit for timestamps",
         period: Period::WithKafka4,
-        text: "Topics show the same limits as before, now as settings of the broker. Its new file [keeps the old default](kafka-4.md#defaults) of \
+        text: "Topics show the same limits as before, now as settings of the broker, so `kafka-topics.sh --describe` lists them. Its new file [keeps the old default](kafka-4.md#defaults) of \
                `log.message.timestamp.after.max.ms`, and has that and `log.message.timestamp.before.max.ms` in place of \
                `log.message.timestamp.difference.max.ms`.",
         covers: |it, _| {
