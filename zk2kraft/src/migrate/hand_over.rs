@@ -94,7 +94,7 @@ impl Migration<'_> {
     }
 
     /// Starts Kafka's controller on each machine that has lost its log. That is Kafka's own way to replace a disk, and needs a
-    /// majority that has the log.
+    /// majority that has the log. The operator must have named the controller, because a disk that is not mounted looks the same.
     async fn replace_lost_logs(&self, partitions: u64) -> Result<(), Failure> {
         let survey = self.survey().await;
         for host in
@@ -106,8 +106,15 @@ impl Migration<'_> {
                     .why("no majority of Kafka's controllers has a leader from which it could get one")
                     .next("if a disk is not mounted, mount it; then run the same command again"));
             }
-            let lines = [format!("{lack}. If a disk is not mounted there, mount it first.")];
-            self.ask(&lines, "Type yes to have it fetch the log from Kafka's leader:", "it was not started").await?;
+            if !self.lost_logs.contains(&host.id) {
+                return Err(Failure::blocked(lack)
+                    .why("Kafka's other controllers run without it")
+                    .next("if a disk is not mounted there, mount it, then run the same command again")
+                    .next(format!(
+                        "if the log is lost for good, `zk2kraft migrate --lost-log {}` has it fetch the leader's",
+                        host.id
+                    )));
+            }
             let (program, files) = (OwnProgram::read()?, self.setup.files_for(host.id)?);
             let outdated = host.find_outdated(files.clone(), &program).await?;
             host.stop().await?;

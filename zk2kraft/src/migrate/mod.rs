@@ -21,6 +21,7 @@ use std::time::Duration;
 use controller::control::Request;
 use controller::failure::Failure;
 use controller::roll::{RollQuestion, RollReport};
+use metadata_core::id::NodeId;
 
 pub(crate) use self::finalize::describe_finalization;
 pub(crate) use self::survey::{Stage, Survey};
@@ -55,6 +56,8 @@ pub(crate) struct Migration<'a> {
     is_confirmed: bool,
     /// Whether the finalization and the hand-over go on without the settings of brokers that don't answer.
     despite_brokers: bool,
+    /// The controllers whose log the operator has declared lost.
+    lost_logs: Vec<NodeId>,
     /// Whether the cluster is too large for a backup on the way; `None` until this run has checked it.
     is_large: Cell<Option<bool>>,
     /// Whether this run has seen that the partitions have their leaders under Kafka's controllers.
@@ -79,6 +82,7 @@ impl<'a> Migration<'a> {
             shell,
             is_confirmed,
             despite_brokers: false,
+            lost_logs: Vec::new(),
             is_large: Cell::new(None),
             are_partitions_checked: Cell::new(false),
         })
@@ -87,6 +91,11 @@ impl<'a> Migration<'a> {
     /// The same, but brokers need not answer before the finalization and the hand-over.
     pub(crate) fn despite_brokers(self, despite_brokers: bool) -> Self {
         Self { despite_brokers, ..self }
+    }
+
+    /// The same, but these controllers begin with an empty log after the hand-over if they have none.
+    pub(crate) fn with_lost_logs(self, lost_logs: Vec<NodeId>) -> Self {
+        Self { lost_logs, ..self }
     }
 
     /// The machines that answer, and show such a state.

@@ -1,6 +1,7 @@
 //! `zk2kraft migrate`: goes on from wherever the cluster is; and the steps that do one of its stages.
 
 use controller::failure::Failure;
+use metadata_core::id::NodeId;
 
 use super::roll::RestartArgs;
 use crate::cli::{Interrupt, Outcome, Shell, VerbResult};
@@ -26,11 +27,16 @@ pub struct Args {
     /// Finalize and hand over even if the controllers' settings can't be compared, because no broker runs or one does not answer
     #[arg(long)]
     despite_brokers: bool,
+    /// After the hand-over, let this controller begin with an empty log, because its disk is lost for good
+    #[arg(long, value_name = "ID")]
+    lost_log: Vec<i32>,
 }
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let (setup, interrupt) = (Setup::require()?, Interrupt::listen()?);
-    let migration = Migration::new(&setup, args.yes, &interrupt, shell)?.despite_brokers(args.despite_brokers);
+    let migration = Migration::new(&setup, args.yes, &interrupt, shell)?
+        .despite_brokers(args.despite_brokers)
+        .with_lost_logs(args.lost_log.into_iter().map(NodeId).collect());
     let dry_run = args.dry_run;
     migration
         .run(MigrateOrder { until: args.until, trial_seconds: args.trial, roll: args.restarts.order(), dry_run })

@@ -108,7 +108,16 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "old-tools", labels: &[], run: |run| Box::pin(old_tools::run(run)) },
     Scenario { name: "written-file", labels: &["O1", "O2"], run: |run| Box::pin(written_file::run(run)) },
     Scenario { name: "interrupted-migrate", labels: &["O6"], run: |run| Box::pin(written_file::run_interrupted(run)) },
-    Scenario { name: "lost-log", labels: &[], run: |run| Box::pin(written_file::run_with_lost_log(run)) },
+    Scenario {
+        name: "lost-log",
+        labels: &[],
+        run: |run| Box::pin(written_file::run_without_log(run, written_file::Disk::Lost)),
+    },
+    Scenario {
+        name: "unmounted-log",
+        labels: &[],
+        run: |run| Box::pin(written_file::run_without_log(run, written_file::Disk::Unmounted)),
+    },
     Scenario { name: "written-file-tls", labels: &["O1", "O2"], run: |run| Box::pin(written_file::run_with_tls(run)) },
 ];
 

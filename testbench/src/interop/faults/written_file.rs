@@ -76,8 +76,15 @@ pub(super) async fn run_interrupted(run: &Run) -> Result<(), Failure> {
     cross(cluster, &mut machines, &moments).await
 }
 
+/// Why a controller has no log.
+pub(super) enum Disk {
+    Lost,
+    /// It comes back after the hand-over.
+    Unmounted,
+}
+
 /// The same with a controller that loses its log after the finalization, and with Kafka's controllers that stop after the hand-over.
-pub(super) async fn run_with_lost_log(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_without_log(run: &Run, disk: Disk) -> Result<(), Failure> {
     let mut cluster = prepare(run, "SASL_PLAINTEXT").await?;
     cluster.start_brokers().await?;
     let mut machines = init(&mut cluster).await?;
@@ -85,8 +92,16 @@ pub(super) async fn run_with_lost_log(run: &Run) -> Result<(), Failure> {
     run.step("controller 3002 loses its log");
     machines.kill_controller(3002);
     run.shell("mv data/3002 lost")?;
-    let output = machines.run(&mut cluster, &["migrate", "--until", "hand-over", "--yes"]).await?;
-    run.check("the others hand over, and it follows", output.succeeded(), output);
+    let mut command = vec!["migrate", "--until", "hand-over", "--yes"];
+    let output = machines.run(&mut cluster, &command).await?;
+    let is_untouched = !run.folder.join("data/3002").exists() && output.text.contains("--lost-log 3002");
+    run.check("the others hand over, and nothing takes the log's place", output.was_refused() && is_untouched, output);
+    match disk {
+        Disk::Lost => command.extend(["--lost-log", "3002"]),
+        Disk::Unmounted => _ = run.shell("rm -rf data/3002 && mv lost data/3002")?,
+    }
+    let output = machines.run(&mut cluster, &command).await?;
+    run.check("with the advice it follows them", output.succeeded(), output);
 
     run.step("Kafka's controllers stop");
     (3000..3003).for_each(|id| machines.kill_controller(id));
