@@ -419,7 +419,8 @@ impl DualWriter {
             // A transaction, so that no broker reads the copy together with what Kafka's controllers remove later:
             // see `isolate_credentials` and `MetadataImage::topic_removal`.
             let record = VersionedRecord::new(ZkMigrationState::PostMigration.to_record(), 0);
-            let records = in_transaction("Finalization", vec![record]);
+            let unlisted = self.before.cluster().unlist_controllers().map(|it| VersionedRecord::new(it, 0));
+            let records = in_transaction("Finalization", unlisted.chain([record]).collect());
             match self.log.append(Append { epoch, expected: Some(expected), txn: Txn::None, records }).await {
                 Ok(end) => return Ok(Ok(end)),
                 Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == Outcome::NotApplied => {

@@ -14,6 +14,7 @@ pub mod elect_leaders;
 pub mod elections;
 pub mod failed_directories;
 pub mod features;
+pub mod listing;
 pub mod mutation_quota;
 pub mod partition;
 pub mod producer_ids;

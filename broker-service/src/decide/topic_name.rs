@@ -4,14 +4,12 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use metadata_core::image::TopicsImage;
+use metadata_core::log::METADATA_TOPIC;
 
 use crate::error::{KafkaError, Refused};
 
 /// The longest name, in bytes, inclusive: a partition number is appended to it for the directory's name.
 const LENGTH_MAX: usize = 249;
-
-/// The topic that is the metadata log itself.
-const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// The characters that are the same in the names of metrics.
 const IN_METRICS_ALIKE: [char; 2] = ['.', '_'];

@@ -27,6 +27,7 @@ use metadata_core::image::Endpoint;
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
+use migration::gate::WriteClass;
 use store_kraft::fetch::ObservedLog;
 
 pub use self::admin::AdminOptions;
@@ -46,8 +47,10 @@ use self::partitions::Partitions;
 use self::verified_brokers::VerifiedBrokers;
 use crate::channel::{ChannelSecurity, Deliveries};
 use crate::convert::node;
+use crate::decide::Decided;
 use crate::decide::authorize::{Action, Operation};
 use crate::decide::failed_directories::offline_partitions;
+use crate::decide::listing::list_controller;
 use crate::error::KafkaError;
 use crate::network::Network;
 use crate::proof::{Acts, Evidence, PartitionNames};
@@ -143,6 +146,9 @@ impl AmongBrokers {
 /// From SASL_PLAINTEXT on, the protocols use SASL, by Kafka's numbers (`SecurityProtocol`).
 const SASL_PLAINTEXT: i16 = 2;
 
+/// A broker is unfenced a heartbeat after its registration, and should list the controller by then.
+const LISTING_LOOK_EVERY: Duration = Duration::from_millis(200);
+
 /// Kafka's default for `broker.session.timeout.ms`.
 pub const BROKER_SESSION_DEFAULT: Duration = Duration::from_secs(9);
 
@@ -214,6 +220,22 @@ impl BrokerService {
             () = self.partitions.balance(admin.leader_balance_every, admin.leader_imbalance_percent) => {}
             () = self.partitions.follow_disks(&self.options.deliveries) => {}
             () = self.acquaint() => {}
+            () = self.keep_listed() => {}
+        }
+    }
+
+    async fn keep_listed(&self) {
+        let relays = self.options.among_brokers.as_ref().map(AmongBrokers::endpoints).unwrap_or_default();
+        let decide = |image: &_| list_controller(image, self.options.node_id, &relays);
+        loop {
+            tokio::time::sleep(LISTING_LOOK_EVERY).await;
+            if !decide(&self.log.image()).is_empty() {
+                let writing = self
+                    .writer
+                    .write(WriteClass::BrokerLifecycle, |it| Ok(Decided { records: decide(it), answer: () }));
+                // Those that don't lead are refused, and the leader tries again.
+                _ = writing.await;
+            }
         }
     }
 

@@ -31,6 +31,7 @@ use kafka_protocol::messages::{
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
 use metadata_core::log::LeaderAndEpoch;
+use metadata_core::log::METADATA_TOPIC;
 use metadata_core::uuid::Uuid;
 use store_kraft::fetch::{Fetched, FollowerEnd, ObservedLog, SnapshotPiece};
 use store_kraft::log::SnapshotId;
@@ -40,9 +41,6 @@ use super::admission::Admission;
 use super::{Advertised, ServeOptions, now};
 use crate::convert::{broker, node, text, to_kafka, topic_name};
 use crate::error::KafkaError;
-
-/// The name of the log's topic in Kafka; its only partition is 0.
-const TOPIC: &str = "__cluster_metadata";
 
 /// The code for brokers in DescribeCluster (`EndpointType`).
 const BROKERS: i8 = 1;
@@ -145,7 +143,7 @@ impl Observing {
         let topic = fetch_response::FetchableTopicResponse::default().with_partitions(vec![data]);
         let topic = match version >= 13 {
             true => topic.with_topic_id(to_kafka(TOPIC_ID)),
-            false => topic.with_topic(topic_name(TOPIC)),
+            false => topic.with_topic(topic_name(METADATA_TOPIC)),
         };
         let endpoints = if version >= 16 { self.endpoint_of(leader) } else { Vec::new() };
         response.with_responses(vec![topic]).with_node_endpoints(endpoints)
@@ -288,7 +286,7 @@ impl Observing {
         let [topic] = &request.topics[..] else {
             return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
         };
-        let asked = topic.partitions.iter().find(|asked| asked.partition == 0 && topic.name.as_str() == TOPIC);
+        let asked = topic.partitions.iter().find(|asked| asked.partition == 0 && topic.name.as_str() == METADATA_TOPIC);
         let Some(asked) = asked.filter(|_| topic.partitions.len() == 1) else {
             return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
         };
@@ -315,7 +313,7 @@ impl Observing {
             .with_leader_id(broker(now.leader.unwrap_or(NodeId::NONE)))
             .with_leader_epoch(now.epoch.0);
         let topic = fetch_snapshot_response::TopicSnapshot::default()
-            .with_name(topic_name(TOPIC))
+            .with_name(topic_name(METADATA_TOPIC))
             .with_partitions(vec![data.with_current_leader(leader)]);
         response.with_topics(vec![topic])
     }
@@ -340,8 +338,9 @@ impl Observing {
     ) -> DescribeQuorumResponse {
         let response = DescribeQuorumResponse::default();
         let asked = request.topics.first().and_then(|topic| Some((topic, topic.partitions.first()?)));
-        if !asked.is_some_and(|(topic, partition)| topic.topic_name.as_str() == TOPIC && partition.partition_index == 0)
-        {
+        if !asked.is_some_and(|(topic, partition)| {
+            topic.topic_name.as_str() == METADATA_TOPIC && partition.partition_index == 0
+        }) {
             return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
         }
         let data = describe_quorum_response::PartitionData::default();
@@ -369,7 +368,7 @@ impl Observing {
         });
         let nodes = if version >= 2 { nodes.collect() } else { Vec::new() };
         let topic = describe_quorum_response::TopicData::default()
-            .with_topic_name(topic_name(TOPIC))
+            .with_topic_name(topic_name(METADATA_TOPIC))
             .with_partitions(vec![data]);
         response.with_topics(vec![topic]).with_nodes(nodes)
     }
@@ -447,7 +446,7 @@ fn only_partition(request: &FetchRequest, version: i16) -> Option<&FetchPartitio
     let [topic] = &request.topics[..] else { return None };
     let ours = match version >= 13 {
         true => topic.topic_id == to_kafka(TOPIC_ID),
-        false => topic.topic.as_str() == TOPIC,
+        false => topic.topic.as_str() == METADATA_TOPIC,
     };
     match &topic.partitions[..] {
         [asked] if ours && asked.partition == 0 => Some(asked),

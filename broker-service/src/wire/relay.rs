@@ -32,6 +32,7 @@ use tokio::time::{Instant, timeout};
 pub(super) use self::alone::answer_alone;
 use self::alone::answer_without_broker;
 use self::login::{Login, SessionEnd};
+use super::api::NoRequest;
 use super::api::{Asker, Request, Response, advertised, asked_by, read_api_versions};
 use super::connection::{Caller, Exchange, Frame, PendingRequest, Stream};
 use super::login::record_failed_login;
@@ -193,7 +194,13 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     loop {
         let has_logged_in = login.identify(&mut caller, neighbours) || !sasl;
         let frame = exchange.next_frame(Some(&caller).filter(|_| has_logged_in)).await?;
-        let Some(Frame { bytes: frame, asker, permit }) = frame else { return Ok(()) };
+        let Some(frame) = frame else { return Ok(()) };
+        if is_newer_api_versions(&frame.bytes) {
+            // This answers with the versions that the client can try instead.
+            exchange.decode(frame).await?;
+            continue;
+        }
+        let Frame { bytes: frame, asker, permit } = frame;
         // A token's owner may have become known during the wait.
         let known = login.identify(&mut caller, neighbours) || !sasl;
         let may_relay = asker == Some(Asker::Anybody)
@@ -308,6 +315,13 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     }
 }
 
+/// From version 5 on, ApiVersions names the node that the client means (KIP-1242). A broker would find another id than its own there,
+/// and have the client drop all its connections.
+fn is_newer_api_versions(frame: &Bytes) -> bool {
+    frame.starts_with(&(ApiKey::ApiVersions as i16).to_be_bytes())
+        && matches!(Request::read(frame.clone()), Err(NoRequest::ApiVersions { .. }))
+}
+
 /// The version of a request for Metadata; `None` for any other request.
 fn metadata_version(frame: &[u8]) -> Option<i16> {
     frame.strip_prefix(&MetadataRequest::KEY.to_be_bytes())?.first_chunk().copied().map(i16::from_be_bytes)
@@ -326,8 +340,9 @@ fn assumed_versions() -> ApiVersionsResponse {
     ApiVersionsResponse::default().with_api_keys(ApiKey::iter().map(any_version).collect())
 }
 
-/// The broker's versions, but ours for requests to a controller.
+/// The broker's versions, but ours for requests to a controller, and for ApiVersions itself.
 fn with_ours(theirs: ApiVersionsResponse) -> ApiVersionsResponse {
+    let is_ours = |key| is_ours(key) || key == ApiKey::ApiVersions as i16;
     let mut all: Vec<_> = theirs.api_keys.iter().filter(|api| !is_ours(api.api_key)).cloned().collect();
     // The response may have to come from `answer_without_broker`.
     for api in all.iter_mut().filter(|api| api.api_key == ApiKey::DescribeLogDirs as i16) {

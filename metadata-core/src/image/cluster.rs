@@ -8,8 +8,12 @@ use imbl::OrdMap;
 use crate::id::{BrokerEpoch, DirectoryId, IncarnationId, NodeId};
 use crate::record::{
     BrokerEndpoint, BrokerFeature, BrokerRegistrationChangeRecord, ControllerEndpoint, ControllerFeature,
-    RegisterBrokerRecord, RegisterControllerRecord,
+    RegisterBrokerRecord, RegisterControllerRecord, UnregisterBrokerRecord,
 };
+
+/// The epoch in a broker's registration that stands for a controller: see [`ClusterImage::listed_controllers`]. No broker has it,
+/// because its epoch is an offset, or the id of a transaction in ZooKeeper.
+pub const LISTED_CONTROLLER_EPOCH: BrokerEpoch = BrokerEpoch(-2);
 
 /// The address of a listener, and its security protocol.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,6 +78,7 @@ pub struct ControllerRegistration {
 pub struct ClusterImage {
     pub(super) brokers: OrdMap<NodeId, Arc<BrokerRegistration>>,
     pub(super) controllers: OrdMap<NodeId, Arc<ControllerRegistration>>,
+    listed_controllers: OrdMap<NodeId, Arc<BrokerRegistration>>,
 }
 
 impl ClusterImage {
@@ -87,9 +92,19 @@ impl ClusterImage {
         self.brokers.iter().map(|(id, registration)| (*id, registration))
     }
 
-    /// The same as a map, for a cheap difference between two images.
-    pub fn broker_map(&self) -> &OrdMap<NodeId, Arc<BrokerRegistration>> {
-        &self.brokers
+    /// The controllers that are registered as brokers, only so that Kafka's brokers list them to their clients. They are not among
+    /// [`Self::brokers`], so that no decision can take one for a broker.
+    pub fn listed_controllers(&self) -> impl Iterator<Item = (NodeId, &Arc<BrokerRegistration>)> {
+        self.listed_controllers.iter().map(|(id, registration)| (*id, registration))
+    }
+
+    /// The records that remove those. Kafka's controllers must never find one, because they would assign replicas to it.
+    pub fn unlist_controllers(&self) -> impl Iterator<Item = UnregisterBrokerRecord> {
+        self.listed_controllers.keys().map(|id| UnregisterBrokerRecord {
+            broker_id: *id,
+            broker_epoch: LISTED_CONTROLLER_EPOCH,
+            ..UnregisterBrokerRecord::default()
+        })
     }
 
     /// One controller.
@@ -100,6 +115,21 @@ impl ClusterImage {
     /// All controllers, by id.
     pub fn controllers(&self) -> impl Iterator<Item = (NodeId, &Arc<ControllerRegistration>)> {
         self.controllers.iter().map(|(id, registration)| (*id, registration))
+    }
+
+    pub(super) fn register_broker(&mut self, record: &RegisterBrokerRecord) {
+        let (own, other) = match record.broker_epoch {
+            LISTED_CONTROLLER_EPOCH => (&mut self.listed_controllers, &mut self.brokers),
+            _ => (&mut self.brokers, &mut self.listed_controllers),
+        };
+        own.insert(record.broker_id, Arc::new(BrokerRegistration::from(record)));
+        other.remove(&record.broker_id);
+    }
+
+    /// An unknown id is ignored, and the epoch is not compared, as in Kafka's loader.
+    pub(super) fn unregister_broker(&mut self, id: NodeId) {
+        self.brokers.remove(&id);
+        self.listed_controllers.remove(&id);
     }
 
     pub(super) fn change_broker(&mut self, change: &BrokerRegistrationChangeRecord) -> Result<(), String> {

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use super::{
-    AccessControlEntry, BrokerRegistration, ConfigEntries, ConfigResource, ConfigResourceType, ControllerRegistration,
-    DelegationToken, MetadataImage, PartitionRegistration, QuotaEntity, QuotaEntries, QuotaValue, ScramCredential,
-    ScramKey, TopicPartition,
+    AccessControlEntry, ConfigEntries, ConfigResource, ConfigResourceType, ControllerRegistration, DelegationToken,
+    MetadataImage, PartitionRegistration, QuotaEntity, QuotaEntries, QuotaValue, ScramCredential, ScramKey,
+    TopicPartition,
 };
 use crate::id::{Position, TimestampMs, TopicId};
 use crate::metadata_version::MetadataVersion;
@@ -72,13 +72,8 @@ impl MetadataDelta {
     fn try_replay(&mut self, record: &MetadataRecord) -> Result<(), String> {
         let image = &mut self.image;
         match record {
-            MetadataRecord::RegisterBroker(r) => {
-                image.cluster.brokers.insert(r.broker_id, Arc::new(BrokerRegistration::from(r)));
-            }
-            MetadataRecord::UnregisterBroker(r) => {
-                // An unknown id is ignored, and the epoch is not compared, as in Kafka's loader.
-                image.cluster.brokers.remove(&r.broker_id);
-            }
+            MetadataRecord::RegisterBroker(r) => image.cluster.register_broker(r),
+            MetadataRecord::UnregisterBroker(r) => image.cluster.unregister_broker(r.broker_id),
             MetadataRecord::FenceBroker(r) => image.cluster.update_broker(r.id, r.epoch, |b| b.fenced = true)?,
             MetadataRecord::UnfenceBroker(r) => image.cluster.update_broker(r.id, r.epoch, |b| b.fenced = false)?,
             MetadataRecord::BrokerRegistrationChange(r) => image.cluster.change_broker(r)?,

@@ -19,7 +19,9 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-pub use cluster::{BrokerRegistration, ClusterImage, ControllerRegistration, Endpoint, FeatureRange};
+pub use cluster::{
+    BrokerRegistration, ClusterImage, ControllerRegistration, Endpoint, FeatureRange, LISTED_CONTROLLER_EPOCH,
+};
 pub use delta::{MetadataDelta, ReplayError};
 pub use entity::{
     AccessControlEntry, AclsImage, ConfigEntries, ConfigResource, ConfigResourceType, DelegationToken, FeaturesImage,

@@ -47,6 +47,9 @@ pub struct Append {
     pub records: Vec<VersionedRecord>,
 }
 
+/// The name of the log's topic in Kafka; its only partition is 0.
+pub const METADATA_TOPIC: &str = "__cluster_metadata";
+
 /// Kafka's limit for one append (`QuorumController.MAX_RECORDS_PER_BATCH`), inclusive.
 pub const RECORDS_PER_BATCH_MAX: usize = 10_000;
 

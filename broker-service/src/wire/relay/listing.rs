@@ -27,8 +27,8 @@ const DECODED_MAX: i16 = 12;
 const KNOWN_MAX: i16 = 13;
 
 /// `start` is the beginning of a response, from its correlation id on; the topics that follow may be too large to be
-/// decoded. Returns it with `own` as one of the brokers, and as the controller; `None` if it lists `own` already, ends too
-/// early, or has an unknown version.
+/// decoded. Returns it with `own` as one of the brokers, and as the controller; `None` if it ends too early, or has an
+/// unknown version. A broker in KRaft mode may list `own` already, but names any node as the controller.
 pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataResponseBroker) -> Option<Bytes> {
     let version = (version <= KNOWN_MAX).then(|| version.min(DECODED_MAX))?;
     let is_flexible = version >= FLEXIBLE_SINCE;
@@ -40,9 +40,8 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
     for _ in 0..count {
         brokers.push(MetadataResponseBroker::decode(&mut rest, version).ok()?);
     }
-    if brokers.iter().any(|broker| broker.node_id == own.node_id) {
-        return None;
-    }
+    brokers.retain(|broker| broker.node_id != own.node_id);
+    let count = u32::try_from(brokers.len()).ok()?;
     let mut changed = before.to_vec();
     if is_flexible {
         put_uvarint(&mut changed, count + 2)
@@ -141,7 +140,8 @@ mod tests {
                     with_controller(&response(0..count, 1, version), version, &broker(3000)),
                     Some(expected.clone())
                 );
-                assert_eq!(with_controller(&expected, version, &broker(3000)), None, "it is listed");
+                let listed = response([3000].into_iter().chain(0..count), 1, version);
+                assert_eq!(with_controller(&listed, version, &broker(3000)), Some(expected));
             }
         }
     }

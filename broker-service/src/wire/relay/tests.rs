@@ -203,7 +203,7 @@ async fn a_controllers_business_is_answered_and_all_else_is_passed_on() {
 async fn what_there_is_to_ask_is_what_both_can_do() {
     let api = |api_key: i16, max| ApiVersion::default().with_api_key(api_key).with_max_version(max);
     let theirs = move |key: i16| {
-        let all = [api(3, 12), api(19, 99), api(18, 4)].to_vec();
+        let all = [api(3, 12), api(19, 99), api(18, 5)].to_vec();
         let mut body = BytesMut::new();
         ApiVersionsResponse::default().with_api_keys(all).encode(&mut body, 3).unwrap();
         (key == ApiVersionsRequest::KEY).then(|| body.to_vec())
@@ -212,8 +212,19 @@ async fn what_there_is_to_ask_is_what_both_can_do() {
     let answer = client.ask(&ApiVersionsRequest::default(), 3).await.unwrap();
     let answer = ApiVersionsResponse::decode(&mut Bytes::from(answer), 3).unwrap();
     let max = |key: i16| answer.api_keys.iter().find(|api| api.api_key == key).map(|api| api.max_version);
-    assert_eq!([max(3), max(19), max(56), max(7)], [Some(12), Some(7), Some(3), Some(3)]);
+    assert_eq!([3, 18, 19, 56, 7].map(max), [12, 4, 7, 3, 3].map(Some));
     assert_eq!(max(62), None, "registrations go to another listener");
+}
+
+#[tokio::test]
+async fn no_broker_is_asked_whether_it_is_the_controllers_node() {
+    let (mut client, _, _relaying) = Client::of(One::at(broker(|_| Some(Vec::new())).await), false);
+    // Version 5, with the correlation id 77, and no client id.
+    client.0.write_all(&[0, 0, 0, 11, 0, 18, 0, 5, 0, 0, 0, 77, 255, 255, 0]).await.unwrap();
+    let mut answer = vec![0; client.0.read_u32().await.unwrap() as usize];
+    client.0.read_exact(&mut answer).await.unwrap();
+    let answer = ApiVersionsResponse::decode(&mut Bytes::from(answer).slice(4..), 0).unwrap();
+    assert_eq!((answer.error_code, answer.api_keys[0].max_version), (35, 4));
 }
 
 #[tokio::test]
