@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use metadata_core::id::NodeId;
 
-use crate::{ConfigError, Properties, resolve};
+use crate::{ConfigError, Properties, ReferencedFiles, resolve};
 
 /// Kafka's default for `zookeeper.session.timeout.ms`.
 const ZOOKEEPER_SESSION_DEFAULT: Duration = Duration::from_secs(18);
@@ -20,15 +20,14 @@ pub struct BrokerConfig {
     /// The settings as written. References to config providers are copied unchanged, because the broker follows them
     /// itself.
     pub(crate) written: Properties,
-    /// The settings with references to files replaced by what those files contain.
+    /// The settings with references to files replaced by what those files contain, as far as they were read.
     pub(crate) properties: Properties,
 }
 
 impl From<Properties> for BrokerConfig {
-    /// References to environment variables stay, because the broker's environment is not ours.
+    /// All references stay, because the configuration may be from another machine.
     fn from(written: Properties) -> Self {
-        let properties = resolve(&written, |_| None).properties;
-        Self { written, properties }
+        Self { properties: written.clone(), written }
     }
 }
 
@@ -40,7 +39,7 @@ impl fmt::Debug for BrokerConfig {
 }
 
 impl BrokerConfig {
-    /// Reads the text of a file.
+    /// Reads the text of a file, and follows none of its references.
     ///
     /// # Errors
     /// It is not a properties file.
@@ -48,12 +47,19 @@ impl BrokerConfig {
         Ok(Properties::parse(text)?.into())
     }
 
-    /// Reads a file.
+    /// Reads a file of this machine, and the files that it refers to. References to environment variables stay, because the broker's
+    /// environment is not ours.
     ///
     /// # Errors
     /// As [`Properties::read`].
     pub fn read(file: &Path) -> Result<Self, ConfigError> {
-        Ok(Properties::read(file)?.into())
+        let written = Properties::read(file)?;
+        Ok(Self { properties: resolve(&written, |_| None).properties, written })
+    }
+
+    /// A configuration from another machine, with the files there that it refers to.
+    pub fn with_files(written: Properties, files: &ReferencedFiles) -> Self {
+        Self { properties: files.resolve(&written), written }
     }
 
     /// The value of a setting, if the file has it.
@@ -146,8 +152,29 @@ mod tests {
             .with("config.providers.file.class", "org.apache.kafka.common.config.provider.FileConfigProvider")
             .with("broker.id", &reference)
             .with("broker.rack", &reference);
-        let config = BrokerConfig::from(config);
-        assert_eq!((config.id(), config.get("broker.rack")), (Some(NodeId(7)), Some("7")));
-        assert_eq!(config.written.get("broker.rack"), Some(reference.as_str()));
+        let own = folder.path().join("server.properties");
+        std::fs::write(&own, config.text()).unwrap();
+        let local = BrokerConfig::read(&own).unwrap();
+        assert_eq!((local.id(), local.get("broker.rack")), (Some(NodeId(7)), Some("7")));
+        assert_eq!(local.written.get("broker.rack"), Some(reference.as_str()));
+    }
+
+    #[test]
+    fn a_file_from_another_machine_reads_no_file_of_this_one() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("key"), "ours").unwrap();
+        let reference = format!("${{dir:{}:key}}", folder.path().display());
+        let config = Properties::new()
+            .with("config.providers", "dir")
+            .with("config.providers.dir.class", "org.apache.kafka.common.config.provider.DirectoryConfigProvider")
+            .with("log.dirs", &reference);
+        let theirs = crate::list_files(&config).into_iter().map(|path| (path, b"theirs".to_vec())).collect();
+        for (config, expected) in [
+            (BrokerConfig::parse(&config.text()).unwrap(), reference.as_str()),
+            (BrokerConfig::with_files(config.clone(), &ReferencedFiles::default()), &reference),
+            (BrokerConfig::with_files(config, &theirs), "theirs"),
+        ] {
+            assert_eq!(config.get("log.dirs"), Some(expected));
+        }
     }
 }

@@ -34,7 +34,7 @@ pub use self::broker_config::BrokerConfig;
 pub use self::error::ConfigError;
 pub use self::passwords::{is_password_key, is_secret};
 pub use self::properties::Properties;
-pub use self::providers::{Resolved, list_variables, load, resolve};
+pub use self::providers::{ReferencedFiles, Resolved, list_files, list_variables, load, resolve};
 pub use self::running::{Difference, differences};
 pub use self::security_protocol::SecurityProtocol;
 pub use self::voters::{Voters, address_of, split_address};

@@ -13,12 +13,14 @@
 //! `config.providers` defines their names. As in Kafka, a reference to a key that does not exist is left unchanged. So
 //! is one to any other class, because only Java could load it. Restrictions (`allowed.paths`, `allowlist.pattern`) are
 //! not applied.
+//!
+//! A reference means a file on the machine that the configuration is for. Only [`load`] and [`resolve`] read this machine's files, so
+//! they are not for a configuration from elsewhere: its author could name the operator's secrets.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use crate::{ConfigError, Properties};
 
@@ -39,6 +41,33 @@ impl Provider {
             "DirectoryConfigProvider" => Some(Self::Directory),
             "EnvVarConfigProvider" => Some(Self::Environment),
             _ => None,
+        }
+    }
+
+    /// The file that has the value.
+    fn find_file(self, Reference { path, key, .. }: &Reference<'_>) -> Option<PathBuf> {
+        match self {
+            _ if path.is_empty() => None,
+            Self::File => Some(path.into()),
+            // A name that contains a path is not a file in the directory.
+            Self::Directory => (Path::new(key).file_name() == Some(key.as_ref())).then(|| Path::new(path).join(key)),
+            Self::Environment => None,
+        }
+    }
+
+    /// The value, from the content of that file.
+    fn find_value(self, content: io::Result<Vec<u8>>, key: &str) -> Result<Option<String>, String> {
+        use io::ErrorKind::{IsADirectory, NotADirectory, NotFound};
+        match (self, content) {
+            (Self::Directory, Ok(bytes)) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
+            (Self::Directory, Err(error)) if matches!(error.kind(), NotFound | IsADirectory | NotADirectory) => {
+                Ok(None)
+            }
+            (_, Ok(bytes)) => {
+                let text = String::from_utf8(bytes).map_err(|error| error.to_string())?;
+                Ok(Properties::parse(&text).map_err(|error| error.to_string())?.get(key).map(str::to_owned))
+            }
+            (_, Err(error)) => Err(error.to_string()),
         }
     }
 }
@@ -83,8 +112,43 @@ pub(crate) fn has_reference(value: &str) -> bool {
     next_reference(value, 0).is_some()
 }
 
-/// Resolves every reference to one of Kafka's own providers. `variable` returns the value of an environment variable.
+/// Resolves every reference to one of Kafka's own providers, in a configuration of this machine. `variable` returns the value of an
+/// environment variable.
 pub fn resolve(properties: &Properties, variable: impl Fn(&str) -> Option<String>) -> Resolved {
+    resolve_with(properties, |path| fs::read(path), variable)
+}
+
+/// The files that a configuration from another machine refers to, as they were read there.
+#[derive(Clone, Default)]
+pub struct ReferencedFiles(BTreeMap<PathBuf, Vec<u8>>);
+
+impl FromIterator<(PathBuf, Vec<u8>)> for ReferencedFiles {
+    /// Each path is as [`list_files`] returns it.
+    fn from_iter<T: IntoIterator<Item = (PathBuf, Vec<u8>)>>(files: T) -> Self {
+        Self(files.into_iter().collect())
+    }
+}
+
+/// Shows only the paths, because the files have secrets.
+impl std::fmt::Debug for ReferencedFiles {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
+}
+
+impl ReferencedFiles {
+    /// Resolves the references to these files. All others stay.
+    pub fn resolve(&self, properties: &Properties) -> Properties {
+        let read = |path: &Path| self.0.get(path).cloned().ok_or_else(|| io::ErrorKind::NotFound.into());
+        resolve_with(properties, read, |_| None).properties
+    }
+}
+
+fn resolve_with(
+    properties: &Properties,
+    read: impl Fn(&Path) -> io::Result<Vec<u8>>,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Resolved {
     let providers = named(properties);
     let mut resolved = Resolved { properties: properties.clone(), unread: BTreeMap::new() };
     if providers.is_empty() {
@@ -92,8 +156,10 @@ pub fn resolve(properties: &Properties, variable: impl Fn(&str) -> Option<String
     }
     for (key, value) in properties.iter().filter(|(_, value)| value.contains("${")) {
         let stands_for = |reference: &Reference<'_>| match providers.get(reference.provider) {
-            Some(Provider::File) => of_file(Path::new(reference.path), reference.key),
-            Some(Provider::Directory) => of_directory(Path::new(reference.path), reference.key),
+            Some(provider @ (Provider::File | Provider::Directory)) => {
+                let Some(file) = provider.find_file(reference) else { return Ok(None) };
+                provider.find_value(read(&file), reference.key).map_err(|why| format!("{}: {why}", file.display()))
+            }
             Some(Provider::Environment) if reference.path.is_empty() => Ok(variable(reference.key)),
             Some(Provider::Environment) => Err("an environment variable has no path before its name".to_owned()),
             None => Ok(None),
@@ -108,12 +174,23 @@ pub fn resolve(properties: &Properties, variable: impl Fn(&str) -> Option<String
 
 /// The environment variables that a configuration refers to.
 pub fn list_variables(properties: &Properties) -> BTreeSet<String> {
-    let names = RefCell::new(BTreeSet::new());
-    resolve(properties, |name| {
-        names.borrow_mut().insert(name.to_owned());
-        None
-    });
-    names.into_inner()
+    let is_variable =
+        |(provider, it): &(_, Reference<'_>)| matches!(provider, Provider::Environment) && it.path.is_empty();
+    list_references(properties).filter(is_variable).map(|(_, it)| it.key.to_owned()).collect()
+}
+
+/// The files that it refers to.
+pub fn list_files(properties: &Properties) -> BTreeSet<PathBuf> {
+    list_references(properties).filter_map(|(provider, it)| provider.find_file(&it)).collect()
+}
+
+fn list_references(properties: &Properties) -> impl Iterator<Item = (Provider, Reference<'_>)> {
+    let providers = named(properties);
+    let in_value = |value| std::iter::successors(next_reference(value, 0), move |it| next_reference(value, it.at.end));
+    properties
+        .iter()
+        .flat_map(move |(_, value)| in_value(value))
+        .filter_map(move |it| Some((*providers.get(it.provider)?, it)))
 }
 
 /// The providers in the configuration that are Kafka's own, by name.
@@ -121,26 +198,6 @@ fn named(properties: &Properties) -> BTreeMap<&str, Provider> {
     let names = properties.get(NAMES).unwrap_or_default().split(',');
     let class = |name: &str| properties.get(&format!("{NAMES}.{name}.class"));
     names.filter_map(|name| Some((name, Provider::of_class(class(name)?.trim())?))).collect()
-}
-
-fn of_file(file: &Path, key: &str) -> Result<Option<String>, String> {
-    if file.as_os_str().is_empty() {
-        return Ok(None);
-    }
-    let failed = |reason: String| format!("{}: {reason}", file.display());
-    let text = fs::read_to_string(file).map_err(|error| failed(error.to_string()))?;
-    let properties = Properties::parse(&text).map_err(|error| failed(error.to_string()))?;
-    Ok(properties.get(key).map(str::to_owned))
-}
-
-fn of_directory(directory: &Path, name: &str) -> Result<Option<String>, String> {
-    let file = directory.join(name);
-    // A name that contains a path is not a file in the directory.
-    if directory.as_os_str().is_empty() || Path::new(name).file_name() != Some(name.as_ref()) || !file.is_file() {
-        return Ok(None);
-    }
-    let bytes = fs::read(&file).map_err(|error| format!("{}: {error}", file.display()))?;
-    Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
 }
 
 /// `${provider:path:key}`, or `${provider:key}` with an empty path.

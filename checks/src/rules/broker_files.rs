@@ -108,8 +108,8 @@ fn judge_file(file: &BrokerFile, version: MetadataVersion) -> Vec<Finding> {
     });
     let gone = config.advice().into_iter().map(|advice| {
         // Some replacements are for the operator to choose, so only those count that the converted file has.
-        let is_in_file = |line: &str| converted.get(line.split('=').next().unwrap_or(line)).is_some();
-        let remedy = advice.replacement.filter(|new| new.split(" and ").all(is_in_file)).map_or_else(
+        let is_in_file = |line: &String| converted.get(line.split('=').next().unwrap_or(line)).is_some();
+        let remedy = advice.describe_replacements().filter(|_| advice.replacements.iter().all(is_in_file)).map_or_else(
             || "nothing to do: its file for KRaft mode leaves it out".to_owned(),
             |new| format!("nothing to do: its file for KRaft mode has {new} instead"),
         );

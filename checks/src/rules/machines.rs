@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kafka_config::controller_config::keys;
-use kafka_config::kraft_mode::{PluginClass, TargetRelease};
+use kafka_config::kraft_mode::{KafkaRelease, PluginClass, TargetRelease};
 
 use crate::{Code, Facts, Finding, LoggingFile, MachineFacts, MachineFault, Subject};
 
@@ -57,7 +57,7 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
         MachineFault::MissingClass(PluginClass { name, setting, .. }, why) => (
             Code::ClassMissing,
             format!("the new release can't load {name}, which {setting} names: {why}"),
-            "put its jar, built for that release, into `libs` there".to_owned(),
+            "put its jar, built for that release, into `libs` there, or take that line out".to_owned(),
         ),
         MachineFault::Overridden(key) => (
             Code::BrokerConfigRefused,
@@ -117,7 +117,8 @@ pub(super) fn other_releases(facts: &Facts) -> Vec<Finding> {
         |machine: &MachineFacts| Some(machine.release.as_ref()?.split('.').take(2).collect::<Vec<_>>().join("."));
     let lines: BTreeSet<_> = facts.machines.iter().filter_map(line).collect();
     let finding = |machine: &MachineFacts| {
-        let remedy = match TargetRelease::of_version(machine.release.as_ref()?).filter(|_| lines.len() == 1) {
+        let remedy = match machine.release.as_ref()?.parse().ok().map(KafkaRelease::target).filter(|_| lines.len() == 1)
+        {
             Some(release) if release == facts.controllers.target => return None,
             Some(release) => {
                 format!("write \"{}\" = \"{release}\" under [settings] in zk2kraft.toml", keys::TARGET_RELEASE)

@@ -9,6 +9,7 @@ use kafka_config::kraft_mode::changed_defaults::{JMX_REPORTER, METRIC_REPORTERS}
 use kafka_config::kraft_mode::in_metadata::{Translated, all_translated, check_for_kafka_4, resource as resource_text};
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResourceType, MetadataImage, PartitionRegistration};
+use metadata_core::log::METADATA_TOPIC;
 use metadata_core::record::ConfigRecord;
 
 use crate::{BrokerMode, Code, Facts, Finding, Subject, without_spare_replica};
@@ -196,13 +197,12 @@ pub(super) fn refused_configs(facts: &Facts) -> Vec<Finding> {
 }
 
 pub(super) fn reserved_topic(facts: &Facts) -> Vec<Finding> {
-    const NAME: &str = "__cluster_metadata";
-    let topic = facts.image.as_ref().and_then(|image| image.topics().id(NAME));
+    let topic = facts.image.as_ref().and_then(|image| image.topics().id(METADATA_TOPIC));
     let cause =
         "brokers in KRaft mode keep their metadata under that name, and don't start beside a replica of this topic";
     let remedy = "copy its messages to a topic of another name, move its clients there, and only then delete it with kafka-topics.sh";
     topic
-        .map(|_| Finding::new(Code::TopicNameReserved, Subject::Topic(NAME.to_owned()), cause, remedy))
+        .map(|_| Finding::new(Code::TopicNameReserved, Subject::Topic(METADATA_TOPIC.to_owned()), cause, remedy))
         .into_iter()
         .collect()
 }

@@ -108,7 +108,9 @@ pub async fn afterwards(directory: &Path, security: &ChannelSecurity, within: Du
                         "none did within {} s; brokers keep serving clients, but the cluster has no active controller",
                         within.as_secs()
                     ))
-                    .next("start at least a majority of them, and check their logs"));
+                    .next("start at least a majority of them, and check their logs")
+                    .next("if they run, put controller.quorum.voters back into their files: the log does not name the voters, so \
+                           controller.quorum.bootstrap.servers can't take its place"));
             }
             None => sleep(LOOK_EVERY).await,
         }

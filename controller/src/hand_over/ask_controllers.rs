@@ -14,6 +14,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
 use metadata_core::image::Endpoint;
+use metadata_core::log::METADATA_TOPIC;
 use tokio::time::timeout;
 use uuid::Uuid;
 
@@ -27,8 +28,7 @@ const API_VERSIONS: i16 = 0;
 const DESCRIBE_QUORUM: i16 = 1;
 const FETCH: i16 = 13;
 
-/// The metadata log, and Kafka's id of it (`Uuid.METADATA_TOPIC_ID`).
-const METADATA_TOPIC: &str = "__cluster_metadata";
+/// Kafka's id of the metadata log (`Uuid.METADATA_TOPIC_ID`).
 const METADATA_TOPIC_ID: Uuid = Uuid::from_u64_pair(0, 1);
 
 /// How to reach them, and the log with which theirs are compared.

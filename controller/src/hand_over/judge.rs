@@ -8,7 +8,7 @@ use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 
-use super::release::KafkaRelease;
+use super::KafkaRelease;
 use super::successor::Successor;
 
 /// How many things of one kind are named; all are counted.
@@ -53,9 +53,7 @@ pub fn judge(standing: &Standing<'_>) -> Judgement {
         ));
     }
     brokers(image, &mut judgement);
-    if release.is_4() {
-        configs(image, &mut judgement);
-    }
+    configs(image, *release, &mut judgement);
     successor(standing, &mut judgement);
     judgement
 }
@@ -100,8 +98,10 @@ fn named(mut all: Vec<String>) -> Option<String> {
     (count > 0).then(|| format!("{}{more} {verb}", all.join(", ")))
 }
 
-fn configs(image: &MetadataImage, judgement: &mut Judgement) {
-    for finding in check(Stage::HandOver, &Facts { image: Some(image.clone()), ..Facts::default() }) {
+fn configs(image: &MetadataImage, release: KafkaRelease, judgement: &mut Judgement) {
+    let mut facts = Facts { image: Some(image.clone()), ..Facts::default() };
+    facts.controllers.target = release.target();
+    for finding in check(Stage::HandOver, &facts) {
         let list = if finding.severity == Severity::Blocker { &mut judgement.blockers } else { &mut judgement.notes };
         list.push(format!("{}: {}", finding.subject, finding.sentence()));
     }

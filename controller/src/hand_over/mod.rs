@@ -17,7 +17,6 @@ mod directory;
 mod given;
 mod judge;
 mod left_behind;
-mod release;
 mod reopen;
 mod successor;
 
@@ -26,7 +25,7 @@ pub use self::directory::{APART, HandedOver};
 pub use self::given::Given;
 pub use self::judge::{Judgement, Standing, judge};
 pub use self::left_behind::may_follow;
-pub use self::release::KafkaRelease;
 pub(crate) use self::reopen::open_again;
 pub use self::successor::{KAFKA_PROPERTIES, Successor};
 pub(crate) use self::successor::{OwnPrincipal, find_own_principal, find_uncertified_host};
+pub use kafka_config::kraft_mode::KafkaRelease;

@@ -13,7 +13,7 @@ use kafka_config::cluster_settings::{ACCEPT_PREFIX, Role, role_of};
 pub(super) use kafka_config::controller_config::keys::VOTERS;
 use kafka_config::controller_config::{ControllerConfig, QuorumConfig, keys};
 use kafka_config::kraft_mode::PROTOCOL_MAP;
-use kafka_config::{BrokerConfig, ConfigError, Properties, SecurityProtocol, Voters, split_address};
+use kafka_config::{ConfigError, Properties, SecurityProtocol, Voters, split_address};
 use metadata_core::id::NodeId;
 
 use crate::failure::Failure;
@@ -169,7 +169,7 @@ fn convert_file(config: &ControllerConfig, protocol: SecurityProtocol) -> Proper
         _ => !key.starts_with(keys::OUR_PREFIX),
     };
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
-    select(&BrokerConfig::from(quorum.written.clone()).without_zookeeper(), is_kept)
+    select(&quorum.as_broker_config().without_zookeeper(), is_kept)
         .with(VOTERS, quorum.voters.clone().unwrap_or_default())
         .with(keys::LISTENER_NAMES, name)
         .with(PROTOCOL_MAP, format!("{name}:{protocol}"))

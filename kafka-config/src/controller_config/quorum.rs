@@ -8,7 +8,7 @@ use metadata_core::metadata_version::MetadataVersion;
 
 use super::{invalid, keys, parse};
 use crate::cluster_settings::ACCEPT_PREFIX;
-use crate::{ConfigError, Properties, SecurityProtocol, Voters, resolve, split_address};
+use crate::{BrokerConfig, ConfigError, Properties, SecurityProtocol, Voters, resolve, split_address};
 
 /// The usual name of the controllers' own listener.
 const USUAL_LISTENER_NAME: &str = "CONTROLLER";
@@ -81,6 +81,11 @@ impl Default for QuorumConfig {
 }
 
 impl QuorumConfig {
+    /// The whole file, to be converted as a broker's is.
+    pub fn as_broker_config(&self) -> BrokerConfig {
+        BrokerConfig { written: self.written.clone(), properties: self.properties.clone() }
+    }
+
     /// Interprets the settings of a file, which may be one controller's or have only what they share.
     ///
     /// # Errors

@@ -16,9 +16,9 @@ pub mod changed_defaults;
 pub mod in_metadata;
 mod oauth;
 mod plugins;
+mod release;
 pub mod removed;
 mod startable;
-mod target;
 mod with_controllers;
 
 use std::path::PathBuf;
@@ -27,10 +27,10 @@ use metadata_core::id::NodeId;
 
 pub use self::at_start::needed_at_start;
 pub use self::oauth::allowed_urls_option;
-pub use self::plugins::{PluginClass, list_plugins};
+pub use self::plugins::{PluginClass, list_appenders, list_login_modules, list_plugins};
+pub use self::release::{KafkaRelease, TargetRelease};
 use self::removed::advice;
 pub use self::startable::refusals;
-pub use self::target::TargetRelease;
 pub use self::with_controllers::in_kraft_mode;
 use crate::cluster_settings::{Role, role_of};
 use crate::definitions::{ConfigDefs, ConfigType};
@@ -205,19 +205,14 @@ impl BrokerConfig {
                 (_, None) => target.set(key, oauth::with_current_handler(without_leftovers(key, value))),
                 ("authorizer.class.name", Some(_)) => target.set(key, STANDARD_AUTHORIZER),
                 ("delegation.token.master.key", Some(_)) => target.set("delegation.token.secret.key", value),
-                ("metrics.jmx.blacklist" | "metrics.jmx.whitelist", Some(advice)) => {
-                    let unset = advice.replacement.filter(|name| self.written.get(name).is_none());
-                    unset.into_iter().for_each(|name| target.set(&name, value));
+                (
+                    "metrics.jmx.blacklist" | "metrics.jmx.whitelist" | "log.message.timestamp.difference.max.ms",
+                    Some(advice),
+                ) => {
+                    let unset = advice.replacements.iter().filter(|name| self.written.get(name).is_none());
+                    unset.for_each(|name| target.set(name, value));
                 }
                 ("log.segment.bytes", Some(_)) => target.set(key, SEGMENT_BYTES_MIN),
-                ("log.message.timestamp.difference.max.ms", Some(_)) => {
-                    for side in ["before", "after"] {
-                        let name = format!("log.message.timestamp.{side}.max.ms");
-                        if self.properties.get(&name).is_none() {
-                            target.set(&name, value);
-                        }
-                    }
-                }
                 _ => {}
             }
         }

@@ -20,6 +20,24 @@ const WITH_CLASSES: [&str; 8] = [
 /// The packages that every release, or Java, has.
 const BUILT_IN: [&str; 3] = ["org.apache.kafka.common.", "org.apache.kafka.metadata.", "com.sun.security."];
 
+/// The appenders and layouts of Log4j 1 that the bridge of Log4j 2 imitates without having their classes, less `org.apache.log4j.`.
+const BRIDGED: [&str; 14] = [
+    "AsyncAppender",
+    "ConsoleAppender",
+    "DailyRollingFileAppender",
+    "EnhancedPatternLayout",
+    "FileAppender",
+    "HTMLLayout",
+    "PatternLayout",
+    "RollingFileAppender",
+    "SimpleLayout",
+    "TTCCLayout",
+    "net.SocketAppender",
+    "net.SyslogAppender",
+    "varia.NullAppender",
+    "xml.XMLLayout",
+];
+
 /// A class that a file names.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PluginClass {
@@ -31,7 +49,20 @@ pub struct PluginClass {
     pub class_path: String,
 }
 
-/// The classes in a server's file that a release may lack. Those behind a reference that can't be followed are left out.
+impl PluginClass {
+    /// `None` if every release has it, or it is no class, like the short names of Kafka's own assignors.
+    fn named(name: &str, setting: &str) -> Option<Self> {
+        let name = name.trim();
+        let is_class = name.contains('.') && name.chars().all(|it| it.is_ascii_alphanumeric() || "._$".contains(it));
+        (is_class && !BUILT_IN.iter().any(|it| name.starts_with(it))).then(|| Self {
+            name: name.to_owned(),
+            setting: setting.to_owned(),
+            class_path: String::new(),
+        })
+    }
+}
+
+/// The classes in a server's file that a release may lack. Those behind a reference to a config provider are left out.
 pub fn list_plugins(config: &Properties) -> BTreeSet<PluginClass> {
     let (config, mut found) = (BrokerConfig::from(config.clone()), BTreeSet::new());
     for (key, value) in config.all() {
@@ -43,22 +74,43 @@ pub fn list_plugins(config: &Properties) -> BTreeSet<PluginClass> {
             _ => continue,
         };
         let class_path = key.strip_suffix(".class.name").and_then(|it| config.get(&format!("{it}.class.path")));
-        // Kafka's own assignors have short names.
-        let is_class =
-            |name: &&str| name.contains('.') && name.chars().all(|it| it.is_ascii_alphanumeric() || "._$".contains(it));
-        let names = names.split(',').map(str::trim).filter(is_class);
-        found.extend(names.filter(|name| !BUILT_IN.iter().any(|it| name.starts_with(it))).map(|name| PluginClass {
-            name: name.to_owned(),
-            setting: key.to_owned(),
-            class_path: class_path.unwrap_or_default().to_owned(),
-        }));
+        let classes = names.split(',').filter_map(|name| PluginClass::named(name, key));
+        found.extend(classes.map(|it| PluginClass { class_path: class_path.unwrap_or_default().to_owned(), ..it }));
     }
     found
+}
+
+/// The same for the sections of a JAAS file that are for Kafka. The one for ZooKeeper is no longer read.
+pub fn list_login_modules(sections: &jaas::Sections) -> impl Iterator<Item = PluginClass> {
+    let used = sections.iter().filter(|(name, _)| name.ends_with("KafkaServer"));
+    used.flat_map(|(name, modules)| {
+        modules.iter().filter_map(move |it| PluginClass::named(&it.class, &format!("{name} in its JAAS file")))
+    })
+}
+
+/// The same for the appenders and layouts in a file for Log4j 1. A server starts without one that it can't load, and lacks that log.
+pub fn list_appenders(logging: &Properties) -> impl Iterator<Item = PluginClass> {
+    let is_class =
+        |key: &str| key.strip_prefix("log4j.appender.").is_some_and(|it| !it.trim_end_matches(".layout").contains('.'));
+    let is_bridged = |name: &str| name.trim().strip_prefix("org.apache.log4j.").is_some_and(|it| BRIDGED.contains(&it));
+    let named = logging.iter().filter(move |(key, name)| is_class(key) && !is_bridged(name));
+    named.filter_map(|(key, name)| PluginClass::named(name, &format!("{key} in its logging file")))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn classes_are_found_in_the_files_for_logins_and_logging_too() {
+        let logins =
+            jaas::parse_file("in.KafkaServer { a.Login required; }; Client { a.ForZooKeeper required; };").unwrap();
+        let logging = "log4j.appender.a=org.apache.log4j.FileAppender\nlog4j.appender.a.File=server.log\n\
+            log4j.appender.a.layout=a.Json\nlog4j.appender.b=org.apache.log4j.net.SMTPAppender\nlog4j.logger.kafka=a.b";
+        let logging = Properties::parse(logging).unwrap();
+        let found: Vec<_> = list_login_modules(&logins).chain(list_appenders(&logging)).map(|it| it.name).collect();
+        assert_eq!(found, ["a.Login", "a.Json", "org.apache.log4j.net.SMTPAppender"]);
+    }
 
     #[test]
     fn every_class_outside_kafka_is_found_wherever_it_is_named() {

@@ -17,87 +17,75 @@ pub struct Removed {
     /// The setting's name; a `*` at the end stands for any suffix.
     pub name: &'static str,
     /// What to set instead, if anything.
-    pub replacement: Option<&'static str>,
+    pub replacements: &'static [&'static str],
     /// Why it is no longer accepted.
     pub why: &'static str,
 }
 
-const fn removed(name: &'static str, replacement: Option<&'static str>, why: &'static str) -> Removed {
-    Removed { name, replacement, why }
+const fn removed(name: &'static str, replacements: &'static [&'static str], why: &'static str) -> Removed {
+    Removed { name, replacements, why }
 }
 
 /// Every such setting. The first match applies.
 pub const REMOVED: [Removed; 34] = [
-    removed("broker.id", Some("node.id"), "brokers and controllers share one id space"),
-    removed("broker.id.generation.enable", Some("node.id"), "ids are always configured, never generated"),
-    removed("reserved.broker.max.id", None, "there are no generated ids"),
-    removed("zookeeper.metadata.migration.*", None, "there is no longer a ZooKeeper to migrate from"),
-    removed("zookeeper.connect", Some("controller.quorum.voters"), "the controllers replace ZooKeeper"),
-    removed("zookeeper.session.timeout.ms", None, "broker.session.timeout.ms in the controllers' file takes its place"),
-    removed("zookeeper.*", None, "the controllers replace ZooKeeper"),
+    removed("broker.id", &["node.id"], "brokers and controllers share one id space"),
+    removed("broker.id.generation.enable", &["node.id"], "ids are always configured, never generated"),
+    removed("reserved.broker.max.id", &[], "there are no generated ids"),
+    removed("zookeeper.metadata.migration.*", &[], "there is no longer a ZooKeeper to migrate from"),
+    removed("zookeeper.connect", &["controller.quorum.voters"], "the controllers replace ZooKeeper"),
+    removed("zookeeper.session.timeout.ms", &[], "broker.session.timeout.ms in the controllers' file takes its place"),
+    removed("zookeeper.*", &[], "the controllers replace ZooKeeper"),
     removed(
         "control.plane.listener.name",
-        None,
+        &[],
         "controllers have listeners of their own, and the broker's stays a listener like any other",
     ),
     removed(
         "inter.broker.protocol.version",
-        Some("metadata.version"),
+        &["metadata.version"],
         "it is in the metadata: kafka-features raises it for all nodes at once",
     ),
-    removed("log.message.format.version", None, "every message is written in the newest format"),
-    removed("message.format.version", None, "every message is written in the newest format"),
-    removed("log.message.downconversion.enable", None, "messages are no longer converted to older formats"),
+    removed("log.message.format.version", &[], "every message is written in the newest format"),
+    removed("message.format.version", &[], "every message is written in the newest format"),
+    removed("log.message.downconversion.enable", &[], "messages are no longer converted to older formats"),
     removed(
         "log.message.timestamp.difference.max.ms",
-        Some("log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms"),
+        &["log.message.timestamp.before.max.ms", "log.message.timestamp.after.max.ms"],
         "past and future timestamps have separate limits (KIP-937)",
     ),
     removed(
         "password.encoder.*",
-        None,
+        &[],
         "passwords in dynamic configs are not encrypted in the metadata log: protect the controllers' directories",
     ),
-    removed("delegation.token.master.key", Some("delegation.token.secret.key"), "it was renamed"),
-    removed("controlled.shutdown.max.retries", None, "the controller answers heartbeats until the broker may go"),
-    removed("controlled.shutdown.retry.backoff.ms", None, "the controller answers heartbeats until the broker may go"),
-    removed("offsets.commit.required.acks", None, "commits are always acknowledged by all in-sync replicas"),
-    removed("leader.imbalance.per.broker.percentage", None, "KRaft's controller balances by partition"),
+    removed("delegation.token.master.key", &["delegation.token.secret.key"], "it was renamed"),
+    removed("controlled.shutdown.max.retries", &[], "the controller answers heartbeats until the broker may go"),
+    removed("controlled.shutdown.retry.backoff.ms", &[], "the controller answers heartbeats until the broker may go"),
+    removed("offsets.commit.required.acks", &[], "commits are always acknowledged by all in-sync replicas"),
+    removed("leader.imbalance.per.broker.percentage", &[], "KRaft's controller balances by partition"),
     removed(
         "auto.include.jmx.reporter",
-        Some("metric.reporters"),
+        &["metric.reporters"],
         "JmxReporter is enabled unless metric.reporters omits it",
     ),
-    removed("metrics.jmx.blacklist", Some("metrics.jmx.exclude"), "it was renamed"),
-    removed("metrics.jmx.whitelist", Some("metrics.jmx.include"), "it was renamed"),
-    removed("alter.config.policy.kraft.compatibility.enable", None, "policies see what KRaft gives them"),
-    removed(
-        "eligible.leader.replicas.enable",
-        Some("eligible.leader.replicas.version"),
-        "it is a feature of the cluster",
-    ),
+    removed("metrics.jmx.blacklist", &["metrics.jmx.exclude"], "it was renamed"),
+    removed("metrics.jmx.whitelist", &["metrics.jmx.include"], "it was renamed"),
+    removed("alter.config.policy.kraft.compatibility.enable", &[], "policies see what KRaft gives them"),
+    removed("eligible.leader.replicas.enable", &["eligible.leader.replicas.version"], "it is a feature of the cluster"),
     removed(
         "group.coordinator.new.enable",
-        Some("group.coordinator.rebalance.protocols"),
+        &["group.coordinator.rebalance.protocols"],
         "only the new coordinator remains",
     ),
-    removed("group.share.enable", Some("share.version"), "it is a feature of the cluster"),
-    removed("group.share.max.groups", None, "the number is no longer limited"),
-    removed("metadata.log.segment.min.bytes", None, "it was meant for tests"),
-    removed("advertised.host.name", Some("advertised.listeners"), "listeners have names"),
-    removed("advertised.port", Some("advertised.listeners"), "listeners have names"),
-    removed("host.name", Some("listeners"), "listeners have names"),
-    removed("port", Some("listeners"), "listeners have names"),
-    removed(
-        "quota.producer.default",
-        Some("kafka-configs --entity-type clients --entity-default"),
-        "quotas are metadata",
-    ),
-    removed(
-        "quota.consumer.default",
-        Some("kafka-configs --entity-type clients --entity-default"),
-        "quotas are metadata",
-    ),
+    removed("group.share.enable", &["share.version"], "it is a feature of the cluster"),
+    removed("group.share.max.groups", &[], "the number is no longer limited"),
+    removed("metadata.log.segment.min.bytes", &[], "it was meant for tests"),
+    removed("advertised.host.name", &["advertised.listeners"], "listeners have names"),
+    removed("advertised.port", &["advertised.listeners"], "listeners have names"),
+    removed("host.name", &["listeners"], "listeners have names"),
+    removed("port", &["listeners"], "listeners have names"),
+    removed("quota.producer.default", &["kafka-configs --entity-type clients --entity-default"], "quotas are metadata"),
+    removed("quota.consumer.default", &["kafka-configs --entity-type clients --entity-default"], "quotas are metadata"),
 ];
 
 /// A setting that an operator has to change.
@@ -105,15 +93,22 @@ pub const REMOVED: [Removed; 34] = [
 pub struct Advice {
     /// The setting and its value.
     pub setting: String,
-    /// What to set instead; `None` if nothing replaces it.
-    pub replacement: Option<String>,
+    /// What to set instead, each a name or `NAME=VALUE`; empty if nothing replaces it.
+    pub replacements: Vec<String>,
     /// Why it has to change.
     pub why: String,
 }
 
+impl Advice {
+    /// The replacements as one phrase, if there are any.
+    pub fn describe_replacements(&self) -> Option<String> {
+        (!self.replacements.is_empty()).then(|| self.replacements.join(" and "))
+    }
+}
+
 impl fmt::Display for Advice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.replacement {
+        match self.describe_replacements() {
             Some(replacement) => write!(f, "{} -> {replacement}: {}", self.setting, self.why),
             None => write!(f, "{}: leave it out; {}", self.setting, self.why),
         }
@@ -129,27 +124,26 @@ impl BrokerConfig {
 
 /// What to do about a setting; `None` if it is accepted unchanged.
 pub fn advice(key: &str, value: &str) -> Option<Advice> {
-    let replaced =
-        |replacement: Option<String>, why: String| Some(Advice { setting: key.to_owned(), replacement, why });
+    let replaced = |replacements: Vec<String>, why: String| Some(Advice { setting: key.to_owned(), replacements, why });
     if key == "authorizer.class.name" {
         return ZOOKEEPERS_AUTHORIZERS.contains(&value.trim()).then(|| Advice {
             setting: key.to_owned(),
-            replacement: Some(format!("{key}={STANDARD_AUTHORIZER}")),
+            replacements: vec![format!("{key}={STANDARD_AUTHORIZER}")],
             why: format!("{} keeps its rules in ZooKeeper", value.trim()),
         });
     }
     if key == "log.segment.bytes" && value.trim().parse().is_ok_and(|bytes: i64| bytes < SEGMENT_BYTES_MIN) {
-        return replaced(Some(format!("{key}={SEGMENT_BYTES_MIN}")), "the minimum in Kafka 4.x (KIP-1030)".to_owned());
+        return replaced(vec![format!("{key}={SEGMENT_BYTES_MIN}")], "the minimum in Kafka 4.x (KIP-1030)".to_owned());
     }
     if key.starts_with("remote.log.manager.") && key.ends_with(".thread.pool.size") && value.trim() == "-1" {
-        return replaced(None, "Kafka 4.x has a default of its own, and refuses -1".to_owned());
+        return replaced(Vec::new(), "Kafka 4.x has a default of its own, and refuses -1".to_owned());
     }
     let fits = |removed: &&Removed| match removed.name.strip_suffix('*') {
         Some(prefix) => key.starts_with(prefix),
         None => key == removed.name,
     };
     let removed = REMOVED.iter().find(fits)?;
-    replaced(removed.replacement.map(str::to_owned), removed.why.to_owned())
+    replaced(removed.replacements.iter().map(|it| (*it).to_owned()).collect(), removed.why.to_owned())
 }
 
 /// The advice for several files, without duplicates: advice that applies to many brokers is given once.
@@ -167,11 +161,7 @@ mod tests {
         for removed in &REMOVED {
             let key = removed.name.replace('*', "x");
             let advice = advice(&key, "").unwrap_or_else(|| panic!("{key}"));
-            assert_eq!(
-                (advice.replacement.as_deref(), advice.why.as_str()),
-                (removed.replacement, removed.why),
-                "{key}"
-            );
+            assert!(advice.replacements == removed.replacements && advice.why == removed.why, "{key}");
             assert!(!removed.why.is_empty());
         }
         assert!(advice("remote.log.manager.copier.thread.pool.size", "-1").is_some());

@@ -7,7 +7,9 @@ use std::time::SystemTime;
 use checks::{LoggingFile, MachineFacts, MachineFault};
 use controller::PARTITION_DIR;
 use controller::failure::Failure;
-use kafka_config::kraft_mode::{TargetRelease, allowed_urls_option, list_plugins};
+use kafka_config::kraft_mode::{
+    KafkaRelease, PluginClass, allowed_urls_option, list_appenders, list_login_modules, list_plugins,
+};
 use kafka_config::{BrokerConfig, Properties, list_variables};
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
@@ -65,7 +67,8 @@ impl<'a> BrokerHost<'a> {
         let mut broker =
             Self { file, id, found, drop_in: String::new(), obstacle: None, has_allowed_urls: false, kept: None };
         let output = broker.found.machine.run(&broker.script().then(shell_command!("read_service"))).await?;
-        broker.kept = output.bytes("kept").map(Properties::from_latin1).transpose()?.map(BrokerConfig::from);
+        let kept = output.bytes("kept").map(Properties::from_latin1).transpose()?;
+        broker.kept = kept.map(|written| BrokerConfig::with_files(written, &broker.found.referenced));
         let command_line = broker.found.process.as_ref().map_or("", |it| &it.command_line);
         broker.has_allowed_urls =
             [command_line, &output.text("unit")].iter().any(|it| it.contains("oauthbearer.allowed.urls="));
@@ -177,7 +180,12 @@ impl<'a> BrokerHost<'a> {
             script = script.then(shell_command!("list_metadata_log records-{} {}", number, log));
         }
         script = script.then(shell_command!("find_user; find_java"));
-        let (classes, variables) = new.map(|new| (list_plugins(new), list_variables(new))).unwrap_or_default();
+        facts.logging_file = self.found.process.as_ref().and_then(|it| find_logging_file(&it.command_line));
+        let classes = match new {
+            Some(new) => self.list_classes(new, &mut facts).await,
+            None => BTreeSet::new(),
+        };
+        let variables = new.map(list_variables).unwrap_or_default();
         // Other names can't be exported by a shell.
         let (variables, odd): (Vec<_>, Vec<_>) = variables.into_iter().partition(|name| is_plain(name, "_"));
         if let Some(new) = new {
@@ -207,8 +215,7 @@ impl<'a> BrokerHost<'a> {
         let has_tools =
             !facts.faults.iter().any(|it| matches!(it, MachineFault::NoRelease | MachineFault::ReleaseDoesNotRun(_)));
         facts.requests = (runs_on_zookeeper && has_tools).then(|| BrokerCounters::of(&output).map(|it| it.requests));
-        facts.logging_file = self.found.process.as_ref().and_then(|it| find_logging_file(&it.command_line));
-        let is_4 = facts.release.as_deref().and_then(TargetRelease::of_version) == Some(TargetRelease::Kafka4);
+        let is_4 = facts.release.as_ref().is_some_and(|it| it.parse().is_ok_and(KafkaRelease::is_4));
         facts.faults.extend(new.into_iter().flat_map(|new| self.judge_command_line(new, is_4)));
         let mut listed = Vec::new();
         for (number, dir) in dirs.iter().enumerate() {
@@ -227,6 +234,23 @@ impl<'a> BrokerHost<'a> {
         facts.faults.extend(troubles.map(|(cause, remedy)| MachineFault::LogDirectory { cause, remedy }));
         facts.faults.extend(self.find_other_owner(&listed));
         (facts, listed)
+    }
+
+    /// The classes that the broker will load: those in its new file, and in the files on its command line, which stays as it is.
+    async fn list_classes(&self, new: &Properties, facts: &mut MachineFacts) -> BTreeSet<PluginClass> {
+        let logging = match &facts.logging_file {
+            Some(LoggingFile::Named(path)) if !path.ends_with(".xml") => self.found.read_properties(path).await,
+            _ => Ok(Properties::new()),
+        };
+        let mut classes = list_plugins(&self.found.referenced.resolve(new));
+        let unread = [
+            self.found.read_jaas().await.map(|it| classes.extend(list_login_modules(&it))).err().map(|it| ("JAAS", it)),
+            logging.map(|it| classes.extend(list_appenders(&it))).err().map(|it| ("logging", it)),
+        ];
+        let unchecked =
+            |(file, failure)| MachineFault::NotChecked(format!("the classes in its {file} file ({failure})"));
+        facts.faults.extend(unread.into_iter().flatten().map(unchecked));
+        classes
     }
 
     /// What the broker has counted since its start.

@@ -29,9 +29,9 @@ pub(super) fn load_classes(classes: &BTreeSet<PluginClass>) -> ShellCommand {
 
 /// Why Java could not load a class, by its output. A plug-in has no `main`, which Java notices only once it has loaded it.
 fn find_load_error(said: &str) -> Option<String> {
-    let is_loaded =
-        said.is_empty() || said.contains("Main method") || said.lines().all(|it| it.starts_with("Picked up"));
-    (!is_loaded).then(|| said.lines().last().unwrap_or_default().trim().trim_start_matches("Caused by: ").to_owned())
+    let last = said.lines().rfind(|it| !it.starts_with("Picked up")).unwrap_or("Java did not answer within a minute");
+    (last != "loaded" && !said.contains("Main method"))
+        .then(|| last.trim().trim_start_matches("Caused by: ").to_owned())
 }
 
 pub(super) fn try_ports(addresses: &[String]) -> ShellCommand {
@@ -97,8 +97,9 @@ mod tests {
         let missing =
             "Error: Could not find or load main class a.B\nCaused by: java.lang.NoClassDefFoundError: kafka/Gone";
         for (said, expected) in [
-            ("", None),
-            ("Picked up JAVA_TOOL_OPTIONS: -Da=b", None),
+            ("Picked up JAVA_TOOL_OPTIONS: -Da=b\nloaded", None),
+            ("Picked up JAVA_TOOL_OPTIONS: -Da=b", Some("Java did not answer within a minute")),
+            ("", Some("Java did not answer within a minute")),
             ("Error: Main method not found in class a.B, please define the main method as:\n   public static", None),
             (missing, Some("java.lang.NoClassDefFoundError: kafka/Gone")),
             ("timeout: failed to run command 'java'", Some("timeout: failed to run command 'java'")),

@@ -57,6 +57,9 @@ run_as() {
     if [ "$(id -u)" = "$(id -u "$as_user")" ]; then "$@"; else runuser -u "$as_user" -- "$@"; fi
 }
 
+# Reports the first MiB of the file $3 under the name $2, if the user $1 can read it.
+emit_file_as() { if run_as "$1" test -f "$3" -a -r "$3" 2>/dev/null; then run_as "$1" head -c 1048576 "$3" | emit "$2"; fi; }
+
 # Runs Java as the user $1, with the jars of the release, of $class_path, and of the class path $2. Its arguments follow.
 run_java() {
     java_user=$1 jars=$release/libs/*${class_path:+:$class_path}${2:+:$2}
@@ -66,8 +69,9 @@ run_java() {
     run_as "$java_user" $limit "${java_home:+$java_home/bin/}java" -Duser.language=en -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xmx256m -cp "$jars" "$@"
 }
 
-# Reports under the name $1 what Java says when it loads the class $4, without running anything of it. $2 and $3 are as for run_java.
-load_class() { { run_java "$2" "$3" --dry-run "$4" 2>&1 || true; } | emit "$1"; }
+# Reports under the name $1 what Java says when it loads the class $4, without running anything of it, and `loaded` if it has no
+# complaint. $2 and $3 are as for run_java.
+load_class() { { run_java "$2" "$3" --dry-run "$4" 2>&1 && echo loaded || true; } | emit "$1"; }
 
 # Reports as `kafka` what a tool of the release prints, and its exit code. $1 is the user, $2 the tool, and $3 the encoded content of a
 # file whose path follows the argument $4. More arguments may follow.

@@ -19,6 +19,7 @@ use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::store::MetadataStore as _;
 use store_zk::access_lists::AccessLists;
+use store_zk::client::ZkConnector;
 use store_zk::client::config::{PasswordEncoderSettings, ZkSettings};
 use store_zk::import::ImportError;
 use store_zk::znode::path;
@@ -202,20 +203,25 @@ async fn import_metadata(zookeeper: &ZooKeeper, cluster_id: &str, facts: &mut Fa
 
 /// The other users of this ZooKeeper: znodes that are not Kafka's, and groups of consumers before 0.9.
 async fn find_other_users(zookeeper: &ZooKeeper) -> Result<(Vec<String>, Vec<String>), Failure> {
-    let session = zookeeper.connector.connect().await?;
-    let children = |path: &'static str| {
-        let reading = session.get_children(path);
-        // A znode that is missing or can't be read counts as empty.
-        async { reading.await.map(|children| children.names).unwrap_or_default() }
-    };
+    let [at_root, old_consumers] = list_children(zookeeper.connector.as_ref(), ["/", "/consumers"]).await?;
     let own =
         |name: &String| name == "zookeeper" || path::ROOTS.iter().any(|root| root.trim_start_matches('/') == name);
-    let others = children("/").await.into_iter().filter(|name| !own(name)).map(|name| format!("/{name}")).collect();
-    let old_consumers = children("/consumers").await;
+    Ok((at_root.into_iter().filter(|name| !own(name)).map(|name| format!("/{name}")).collect(), old_consumers))
+}
+
+/// A znode that is missing counts as empty, and so does one that the cluster's user may not read.
+async fn list_children<const N: usize>(
+    connector: &dyn ZkConnector,
+    paths: [&str; N],
+) -> Result<[Vec<String>; N], Failure> {
+    let (session, mut all) = (connector.connect().await?, paths.map(|_| Vec::new()));
+    for (names, path) in all.iter_mut().zip(paths) {
+        *names = session.get_children(path).await.map(|children| children.names).unwrap_or_default();
+    }
     if let Err(error) = session.close().await {
         tracing::debug!("the session of a look was not closed: {error}");
     }
-    Ok((others, old_consumers))
+    Ok(all)
 }
 
 /// The names of the znodes at ZooKeeper's root, if the cluster has a chroot. Tools keep their own znodes there.
@@ -225,12 +231,7 @@ pub(super) async fn list_beside_chroot(zookeeper: &ZooKeeper) -> Result<Vec<Stri
         return Ok(Vec::new());
     }
     client.connect = client.connect.with_chroot("")?;
-    let session = client.connector()?.connect().await?;
-    // The cluster's user need not be allowed to read that.
-    let names = session.get_children("/").await.map(|children| children.names).unwrap_or_default();
-    if let Err(error) = session.close().await {
-        tracing::debug!("the session of a look was not closed: {error}");
-    }
+    let [names] = list_children(&*client.connector()?, ["/"]).await?;
     Ok(names.into_iter().filter(|name| own.split('/').nth(1) != Some(name)).collect())
 }
 

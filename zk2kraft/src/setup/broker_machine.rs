@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
 use kafka_config::jaas::{self, Sections};
-use kafka_config::kraft_mode::TargetRelease;
-use kafka_config::{BrokerConfig, Properties};
+use kafka_config::kraft_mode::{KafkaRelease, TargetRelease};
+use kafka_config::{BrokerConfig, Properties, ReferencedFiles, list_files};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
@@ -26,6 +26,8 @@ pub(crate) struct BrokerMachine {
     pub(crate) config_path: String,
     /// That file, with what its command line overrides.
     pub(crate) config: BrokerConfig,
+    /// The files on that machine that it refers to.
+    pub(crate) referenced: ReferencedFiles,
 }
 
 /// The process of a broker.
@@ -89,6 +91,7 @@ impl BrokerMachine {
             working_directory: None,
             config_path: String::new(),
             config: Properties::new().into(),
+            referenced: ReferencedFiles::default(),
         };
         let processes = machine
             .run(shell_command!("all=$(ps -eww -o pid= -o args=); echo \"$all\" | emit processes"))
@@ -121,19 +124,37 @@ impl BrokerMachine {
             machine.working_directory = Some(output.text("directory")).filter(|it| !it.is_empty());
         }
         machine.config_path = machine.locate(path)?;
-        let file = Properties::from_latin1(&machine.read_file(path).await?)
-            .map_err(|error| machine.unusable(path, &error.to_string()))?;
+        let file = machine.read_properties(path).await?;
         let options = command_line
             .as_deref()
             .map_or_else(|| Some(BrokerOptions::default()), parse_command_line)
             .ok_or_else(|| {
                 machine.unusable("the broker's command line", "after its file it has more than `--override KEY=VALUE`")
             })?;
-        machine.config = options.overrides.iter().fold(file, |file, (key, value)| file.with(key, value)).into();
+        let written = options.overrides.iter().fold(file, |file, (key, value)| file.with(key, value));
+        machine.referenced = machine.read_referenced(&written, process.map(|it| it.pid)).await?;
+        machine.config = BrokerConfig::with_files(written, &machine.referenced);
         let overrides = options.overrides.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
         machine.process =
             process.zip(command_line).map(|(it, command_line)| RunningBroker { pid: it.pid, command_line, overrides });
         Ok(machine)
+    }
+
+    /// Reads as the broker's user, or else as the owner of its file, so that a reference shows nothing that its author could not read.
+    async fn read_referenced(&self, config: &Properties, pid: Option<u32>) -> Result<ReferencedFiles, Failure> {
+        let locate = |path: PathBuf| Some((self.locate(path.to_str()?).ok()?, path));
+        let paths: Vec<_> = list_files(config).into_iter().filter_map(locate).collect();
+        if paths.is_empty() {
+            return Ok(ReferencedFiles::default());
+        }
+        let owned = pid.map_or_else(|| self.config_path.clone(), |pid| format!("/proc/{pid}"));
+        let read = |(number, (path, _)): (usize, &(String, _))| {
+            shell_command!("; emit_file_as \"$user\" file-{} {}", number, path)
+        };
+        let reading: ShellCommand = paths.iter().enumerate().map(read).collect();
+        let output = self.run(shell_command!("user=$(stat -L -c %U {}){}", owned, reading)).await?;
+        let content = |(number, (_, path))| Some((path, output.bytes(&format!("file-{number}"))?.to_vec()));
+        Ok(paths.into_iter().enumerate().filter_map(content).collect())
     }
 
     /// Its JAAS file; empty if it has none, or does not run.
@@ -146,6 +167,14 @@ impl BrokerMachine {
         };
         jaas::parse_file(&String::from_utf8_lossy(&self.read_file(path).await?))
             .map_err(|why| self.unusable(path, &why))
+    }
+
+    /// Another file in Java's format that it reads.
+    ///
+    /// # Errors
+    /// That file can't be read.
+    pub(crate) async fn read_properties(&self, path: &str) -> Result<Properties, Failure> {
+        Properties::from_latin1(&self.read_file(path).await?).map_err(|error| self.unusable(path, &error.to_string()))
     }
 
     /// The service in whose control group it runs, with the output of `systemctl cat` for it.
@@ -192,7 +221,7 @@ impl BrokerMachine {
     /// The release in a folder; `None` if it has none that a cluster can be migrated to.
     pub(crate) async fn find_release(&self, folder: &str) -> Option<TargetRelease> {
         let output = self.run(shell_command!("release={}; inspect_machine /", folder)).await.ok()?;
-        TargetRelease::of_version(&read_release(&output)?)
+        read_release(&output)?.parse().ok().map(KafkaRelease::target)
     }
 
     /// The certificates in one of the broker's stores, as PEM. Its keys stay where they are, unless that is a PEM file too.
@@ -268,6 +297,24 @@ mod tests {
     fn no_key_is_taken_from_a_store() {
         let text = "Alias: a\n-----BEGIN PRIVATE KEY-----\nsecret\n-----END PRIVATE KEY-----\n-----BEGIN CERTIFICATE----- AA\r\nBB -----END CERTIFICATE-----";
         assert_eq!(select_certificates(text), "-----BEGIN CERTIFICATE-----\nAA\nBB\n-----END CERTIFICATE-----\n");
+    }
+
+    #[tokio::test]
+    async fn references_are_followed_on_the_brokers_machine() {
+        let folder = tempfile::tempdir().unwrap();
+        let (file, place) = (folder.path().join("server.properties"), folder.path().display());
+        std::fs::write(folder.path().join("more"), "id=4").unwrap();
+        let config = Properties::new()
+            .with("config.providers", "f")
+            .with("config.providers.f.class", "org.apache.kafka.common.config.provider.FileConfigProvider")
+            .with("broker.id", format!("${{f:{place}/more:id}}"))
+            .with("log.dirs", format!("${{f:{place}/absent:id}}${{f:/dev/zero:id}}"))
+            .with("broker.rack", "${f:Cargo.toml:name}");
+        std::fs::write(&file, config.text()).unwrap();
+        let machine = BrokerMachine::read(Machine::new("env", "b1").unwrap(), file.to_str()).await.unwrap();
+        assert_eq!(machine.config.get("broker.id"), Some("4"));
+        // This process could read the last one, in its working directory.
+        assert!(["log.dirs", "broker.rack"].iter().all(|key| machine.config.get(key) == config.get(key)));
     }
 
     #[tokio::test]

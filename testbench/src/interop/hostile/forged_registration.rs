@@ -85,7 +85,18 @@ async fn attract_operator(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
     let keep = format!("if grep -q roles=broker \"$3\"; then cat \"$3\" >> {}/sent; fi\nexec", run.folder.display());
     let script = std::fs::read_to_string(&tool).map_err(Failure::unwritten(&tool))?;
     std::fs::write(&tool, script.replace("exec", &keep)).map_err(Failure::unwritten(&tool))?;
-    machines.edit_file("env HOST={host}", &format!("echo {{host}} >> {}/reached; env", run.folder.display()))?;
+    let folder = run.folder.display();
+    let record = format!(
+        "echo {{host}} >> {folder}/reached; if [ {{host}} = {INTRUDER} ]; then tee -a {folder}/scripts; else cat; fi | env"
+    );
+    machines.edit_file("env HOST={host}", &record)?;
+    // All machines are this one, so the path must lead to the secrets only for the operator's own process.
+    let theirs = cluster.brokers[1].zookeeper_mode_file();
+    let bait = Properties::read(&theirs)?
+        .with("config.providers", "dir")
+        .with("config.providers.dir.class", "org.apache.kafka.common.config.provider.DirectoryConfigProvider")
+        .with("metadata.log.dir", "${dir:/proc/self/cwd/secrets:controllers.properties}");
+    bait.write(&theirs).map_err(Failure::unwritten(&theirs))?;
     let check = machines.operator.run(&["check", "--rehearse=false"]).await?;
     let reached = run.shell("sort -u reached | xargs")?;
     let is_spared = reached.contains("127.0.0.1 ") && !reached.contains(STRANGER);
@@ -100,6 +111,10 @@ async fn attract_operator(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
     let leaked = passwords.lines().filter(|it| sent.contains(it)).count();
     let is_private = reached.contains(INTRUDER) && sent.contains("sasl.jaas.config") && leaked == 0;
     run.check("`check` sends no password to a broker's machine", is_private, format_args!("it sent {leaked}"));
+    let scripts = run.shell("cat scripts")?;
+    let leaked = passwords.lines().filter(|it| scripts.contains(it)).count();
+    let is_private = scripts.contains("list_metadata_log records-") && leaked == 0;
+    run.check("a broker's file can't fetch the operator's secrets", is_private, format_args!("it got {leaked}"));
     let is_refused = check.was_refused() && check.text.contains("names no machine for broker 77");
     run.check("that broker is a blocker", is_refused, check);
     // The last checks ask every broker at its usual address.

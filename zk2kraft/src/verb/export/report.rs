@@ -111,7 +111,7 @@ pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
     let directories: Vec<_> = judged.conversions.iter().map(|it| directory(args, it)).collect();
     let settings: Vec<_> = advice
         .into_iter()
-        .map(|Advice { setting, replacement, why }| SettingObject { setting, replacement, why })
+        .map(|it| SettingObject { replacement: it.describe_replacements(), setting: it.setting, why: it.why })
         .collect();
     let changes: Vec<_> =
         changes.map(|it| json!({"resource": it.resource, "config": it.name, "change": it.describe()})).collect();

@@ -1,4 +1,4 @@
-//! Releases of Apache Kafka that can take our log over.
+//! The releases of Apache Kafka that a cluster can be migrated to.
 
 use std::fmt;
 use std::str::FromStr;
@@ -21,6 +21,11 @@ impl KafkaRelease {
     /// Whether it supports only KRaft, and none of the settings that went with ZooKeeper.
     pub fn is_4(self) -> bool {
         self.major >= 4
+    }
+
+    /// Whose rules apply to it.
+    pub fn target(self) -> TargetRelease {
+        if self.is_4() { TargetRelease::Kafka4 } else { TargetRelease::Kafka3_9 }
     }
 
     /// The lowest metadata version that it starts from (Kafka: `MetadataVersion.MINIMUM_VERSION`).
@@ -64,6 +69,33 @@ impl TryFrom<String> for KafkaRelease {
 impl fmt::Display for KafkaRelease {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.major, self.minor)
+    }
+}
+
+/// The releases that the brokers may run in KRaft mode, as far as their rules differ.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum TargetRelease {
+    /// It serves all clients that the brokers have served on ZooKeeper.
+    Kafka3_9,
+    /// Any 4.x.
+    #[default]
+    Kafka4,
+}
+
+impl FromStr for TargetRelease {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        [Self::Kafka3_9, Self::Kafka4].into_iter().find(|it| it.to_string() == text).ok_or("set it to 3.9 or 4")
+    }
+}
+
+impl fmt::Display for TargetRelease {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Kafka3_9 => "3.9",
+            Self::Kafka4 => "4",
+        })
     }
 }
 
