@@ -63,10 +63,13 @@ func useSarama(brokers []string, config *sarama.Config, topic string) error {
 	}
 	select {
 	case <-partition.Messages():
-		return nil
 	case <-time.After(within):
 		return errors.New("no message")
 	}
+	if config.Version.IsAtLeast(sarama.V1_0_0_0) {
+		_, err = must(sarama.NewClusterAdmin(brokers, config)).ListTopics()
+	}
+	return err
 }
 
 func withFranzGo(name string, brokers []string) action {

@@ -30,7 +30,7 @@ pub(crate) struct Broker {
     pub(crate) java: Vec<String>,
     folder: PathBuf,
     zookeeper_mode_release: Kafka,
-    kraft_mode_release: Kafka,
+    pub(crate) kraft_mode_release: Kafka,
     server: Option<KafkaServer>,
 }
 

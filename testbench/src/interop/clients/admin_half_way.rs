@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::CreateTopicsRequest;
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use store_zk::client::{ZkAcl, ZkOp};
 
 use super::programs::ClientPrograms;
-use crate::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, accepted, topic_name};
+use crate::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, accepted, eventually, topic_name};
 use crate::interop::broker_mode::in_kraft_mode;
 use crate::kafka::{KafkaServer, Program, Properties, Release, ServerSpec};
 
@@ -25,16 +26,52 @@ const CLIENTS_AT_ONCE: usize = 4;
 /// How long a change may take to reach a broker.
 const SETTLED_AFTER: Duration = Duration::from_secs(2);
 
-/// The errors that docs/kafka-4.md announces, in the words of each library, and whether the change may have been carried out.
-const ANNOUNCED: [(&str, bool); 7] = [
-    ("NOT_CONTROLLER", false),
-    ("not the correct controller", false),
-    ("NotControllerError", false),
-    ("_DESTROY_BROKER", true),
-    ("deadline exceeded", true),
-    ("connection has died", true),
-    ("not in current metadata", false),
-];
+/// The one error that docs/kafka-4.md announces, in the words of each library.
+const ANNOUNCED: [&str; 3] = ["NOT_CONTROLLER", "not the correct controller", "NotControllerError"];
+
+/// A client drops its connection to a node that one of the brokers does not list.
+pub(super) async fn compare_nodes(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2).controllers(3)).await?;
+    cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
+    cluster.take_over().await?;
+    cluster.move_to_kraft_mode(0, &[]).await?;
+    let first = cluster.leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+    check_nodes(&cluster, "half-way both kinds of brokers list the controller", |ids| ids == [0, 1, first.0]).await;
+    let replicas = CreatableReplicaAssignment::default().with_broker_ids(vec![first.0.into()]);
+    let topic = CreatableTopic::default()
+        .with_name(topic_name("misplaced"))
+        .with_num_partitions(-1)
+        .with_replication_factor(-1);
+    let create = CreateTopicsRequest::default()
+        .with_topics(vec![topic.with_assignments(vec![replicas])])
+        .with_timeout_ms(30_000);
+    let answer = cluster.client.ask(0, &create, 5).await.map_err(Failure::failed)?;
+    let codes: Vec<_> = answer.topics.iter().map(|it| it.error_code).collect();
+    run.check(
+        "it gets no replica",
+        codes == [ResponseError::InvalidReplicaAssignment.code()],
+        format_args!("error {codes:?}"),
+    );
+    cluster.controllers.signal(first, "KILL")?;
+    check_nodes(&cluster, "they list its successor in its place", |ids| ids.len() == 3 && !ids.contains(&first.0))
+        .await;
+    cluster.controllers.restart(|id| id == first)?;
+    cluster.move_to_kraft_mode(1, &[]).await?;
+    check_nodes(&cluster, "after the last restart they list only brokers", |ids| ids == [0, 1]).await;
+    cluster.check_works().await
+}
+
+async fn check_nodes(cluster: &Cluster<'_>, promise: &str, are_expected: impl Fn(&[i32]) -> bool) {
+    let mut lists = [BTreeMap::new(), BTreeMap::new()];
+    let holds = eventually(REACTION_MAX, async || {
+        for (id, list) in (0..).zip(&mut lists) {
+            *list = cluster.client.metadata(id).await.map(|it| it.brokers).unwrap_or_default();
+        }
+        lists[0] == lists[1] && are_expected(&lists[0].keys().copied().collect::<Vec<_>>())
+    })
+    .await;
+    cluster.run.check(promise, holds, format_args!("{lists:?}"));
+}
 
 /// Measures whenever one of `stops` of these many brokers run in KRaft mode.
 pub(super) async fn run(run: &Run, brokers: u8, stops: &[usize]) -> Result<(), Failure> {
@@ -95,13 +132,12 @@ async fn check_all_clients(
     cluster: &Cluster<'_>,
     programs: &ClientPrograms<'_>,
     restarted: usize,
-    announced: &[(&str, bool)],
+    announced: &[&str],
 ) -> Result<(), Failure> {
     for client in CLIENTS {
         let [lasting, new] = measure(cluster, programs, client, restarted).await?;
-        let is_announced = |(error, is_done): &(String, bool)| {
-            announced.iter().any(|(words, may_be_done)| error.contains(words) && (*may_be_done || !is_done))
-        };
+        let is_announced =
+            |(error, is_done): &(String, bool)| !is_done && announced.iter().any(|words| error.contains(words));
         let holds = lasting.failures.keys().chain(new.failures.keys()).all(is_announced);
         let promise =
             format!("with {restarted} of {} in KRaft mode, {client} fails only as announced", cluster.brokers.len());

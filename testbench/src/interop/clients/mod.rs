@@ -1,6 +1,7 @@
 //! What the jump to Kafka 4 does to real clients of several languages and ages, and whether `check` says so beforehand.
 
 mod admin_half_way;
+mod after_hand_over;
 mod new_release;
 mod old_clients;
 mod programs;
@@ -10,13 +11,19 @@ use super::scenario::{Catalog, Scenario};
 pub(super) const CLIENTS: Catalog = Catalog {
     name: "clients",
     scenarios: &[
-        Scenario { name: "old-clients", labels: &["W9", "W11", "W12"], run: |run| Box::pin(old_clients::run(run)) },
+        Scenario {
+            name: "old-clients",
+            labels: &["W9", "W10", "W11", "W12"],
+            run: |run| Box::pin(old_clients::run(run)),
+        },
         Scenario { name: "kafka-3-9", labels: &[], run: |run| Box::pin(old_clients::run_to_3_9(run)) },
         Scenario {
             name: "new-release",
             labels: &["W4", "W8", "W14", "W16", "W19", "W22", "N3"],
             run: |run| Box::pin(new_release::run(run)),
         },
+        Scenario { name: "after-hand-over", labels: &["N2", "N5"], run: |run| Box::pin(after_hand_over::run(run)) },
+        Scenario { name: "same-nodes", labels: &["W13"], run: |run| Box::pin(admin_half_way::compare_nodes(run)) },
         Scenario { name: "admin-of-three", labels: &["W13"], run: |run| Box::pin(admin_half_way::run(run, 3, &[1])) },
         Scenario { name: "admin-of-nine", labels: &["W13"], run: |run| Box::pin(admin_half_way::run(run, 9, &[1, 8])) },
         Scenario {
@@ -25,5 +32,5 @@ pub(super) const CLIENTS: Catalog = Catalog {
             run: |run| Box::pin(admin_half_way::run_with_kafkas_controller(run)),
         },
     ],
-    sample: &["new-release"],
+    sample: &["new-release", "same-nodes"],
 };

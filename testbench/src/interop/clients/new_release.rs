@@ -1,5 +1,7 @@
 //! What Kafka 4 would not start with is named before a broker is stopped, and what it does by default stays as it was.
 
+use std::time::Duration;
+
 use controller::failure::Failure;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -43,9 +45,18 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     machines.require(&mut cluster, &["migrate", "--yes"]).await?;
     let error = ClientPrograms::install(&cluster).await?.act_once("librdkafka", "write-ahead").await?;
     run.check("a message stamped two hours ahead is taken", error.is_none(), error.as_deref().unwrap_or("it is"));
-    let sessions = run.shell("cat etc/controller-*.properties | grep '^broker.session.timeout.ms=' | xargs")?;
-    run.check("brokers may be silent as long as before", sessions.matches("=40000").count() == 3, sessions.trim());
+    check_freeze(&mut cluster).await?;
     cluster.check_works().await
+}
+
+/// The brokers' session in ZooKeeper lasted 40 s, and Kafka's default in KRaft mode is 9 s.
+async fn check_freeze(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+    cluster.wait_until_in_sync().await?;
+    cluster.brokers[1].signal("STOP")?;
+    let is_fenced = async || cluster.client.metadata(0).await.is_ok_and(|it| !it.brokers.contains_key(&1));
+    let was_fenced = eventually(Duration::from_secs(15), is_fenced).await;
+    cluster.run.check("a broker may freeze for as long as before", !was_fenced, "for 15 s");
+    cluster.brokers[1].signal("CONT")
 }
 
 async fn check_before_takeover(cluster: &Cluster<'_>, machines: &Machines<'_>) -> Result<(), Failure> {

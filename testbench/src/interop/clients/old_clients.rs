@@ -7,12 +7,14 @@ use super::programs::ClientPrograms;
 use crate::harness::{Cluster, Machines, Run, Setup};
 use crate::kafka::Release;
 
-/// The old ones come last, because a broker's counts only grow. Telegraf sets sarama to 0.10.2 by default.
-const CLIENTS: [&str; 7] = [
+/// The old ones come last, because a broker's counts only grow. Telegraf sets sarama to 0.10.2 by default. With its own
+/// default, 1.0.0, sarama writes and reads, but can't list topics.
+const CLIENTS: [&str; 8] = [
     "librdkafka",
     "franz-go",
     "kafka-python",
     "sarama@2.1.0",
+    "sarama@1.0.0",
     "sarama@0.10.2.0",
     "kafka-python@0.10.1",
     "librdkafka@0.9.0",
