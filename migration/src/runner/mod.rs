@@ -219,6 +219,9 @@ impl Migration {
         let mut known: Option<LeaderAndEpoch> = None;
         let mut under_way: Option<UnderWay> = None;
         loop {
+            if self.is_over() {
+                self.shared.registry.forget_present();
+            }
             self.publish();
             let log_end = log.image().position().end_offset;
             let answer = tokio::select! {

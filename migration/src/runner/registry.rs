@@ -146,6 +146,13 @@ impl Registry {
         }
     }
 
+    /// `/brokers/ids` is no longer watched. A broker that was last seen there must not keep its own next run out.
+    pub(super) fn forget_present(&self) {
+        if self.present.send_if_modified(|present| present.take_if(|brokers| !brokers.is_empty()).is_some()) {
+            self.brokers.send_replace(Watched::NotYet);
+        }
+    }
+
     /// Takes the voters, including this controller.
     pub(super) fn voters_changed(&self, voters: &Voters, own: Option<NodeId>) {
         let controllers = voters.keys().copied().chain(own).collect();
