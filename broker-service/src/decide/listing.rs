@@ -9,10 +9,12 @@ use broker_registry::watched_czxid;
 use metadata_core::id::NodeId;
 use metadata_core::image::{BrokerRegistration, Endpoint, LISTED_CONTROLLER_EPOCH, MetadataImage};
 use metadata_core::record::{MetadataRecord, RegisterBrokerRecord, ZkMigrationState};
-use migration::propagate::{LiveBroker, describe_as_broker};
 
 /// The records after which the log lists no other controller than `active`, and that one only while brokers of both kinds are there.
 /// `relays` are its addresses by the name of the brokers' listener; empty if it does not stand among the brokers.
+///
+/// At other listeners it is not listed, although brokers in ZooKeeper mode name a broker's address for it there: clients that check a
+/// node's id (KIP-1242) could then never finish a request that goes to all brokers.
 pub fn list_controller(
     image: &MetadataImage,
     active: NodeId,
@@ -24,9 +26,8 @@ pub fn list_controller(
         && brokers().any(|it| !it.is_migrating_zk_broker)
         && brokers().any(|it| !it.fenced && watched_czxid(it.incarnation_id).is_some());
     let wanted = is_due.then(|| {
-        let LiveBroker { endpoints, rack, .. } = describe_as_broker(active, image, relays);
         let unfenced = BrokerRegistration { fenced: false, ..(&RegisterBrokerRecord::default()).into() };
-        BrokerRegistration { epoch: LISTED_CONTROLLER_EPOCH, endpoints, rack, ..unfenced }
+        BrokerRegistration { epoch: LISTED_CONTROLLER_EPOCH, endpoints: relays.clone(), ..unfenced }
     });
     let is_listed = image.cluster().listed_controllers().any(|(id, it)| id == active && Some(&**it) == wanted.as_ref());
     let stale = image.cluster().unlist_controllers().filter(|it| it.broker_id != active || wanted.is_none());

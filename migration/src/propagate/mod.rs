@@ -51,7 +51,6 @@ pub use before::Before;
 pub use channel::{BrokerChannel, Enqueued, Receiver, TakenUpTo};
 pub(crate) use departures::Departures;
 pub use deputies::deputies;
-pub use plan::describe_as_broker;
 pub(crate) use plan::in_zookeeper_mode;
 pub use propagator::{Order, Propagated, Propagator};
 pub use request::{

@@ -67,18 +67,13 @@ fn deputy_at_each(image: &MetadataImage) -> BTreeMap<&str, (NodeId, &Endpoint)> 
     listeners.into_iter().filter_map(|listener| Some((listener, *deputies(image, listener).first()?))).collect()
 }
 
-/// The running brokers, with the controller among them.
+/// The running brokers, with the controller among them. The controller is reached `at` these addresses, and at each other
+/// listener through a deputy, because clients must find a controller on every listener.
 pub(super) fn live_brokers_with(
     controller: NodeId,
     image: &MetadataImage,
     at: &BTreeMap<String, Endpoint>,
 ) -> Arc<[LiveBroker]> {
-    live_brokers(image).chain([describe_as_broker(controller, image, at)]).collect()
-}
-
-/// A controller as brokers list it. It is reached `at` these addresses, and at each other listener through a deputy, because clients
-/// must find a controller on every listener.
-pub fn describe_as_broker(controller: NodeId, image: &MetadataImage, at: &BTreeMap<String, Endpoint>) -> LiveBroker {
     let deputies = deputy_at_each(image).into_iter();
     let mut endpoints: BTreeMap<_, _> = deputies.map(|(name, (_, at))| (name.to_owned(), at.clone())).collect();
     endpoints.extend(at.iter().map(|(listener, at)| (listener.clone(), at.clone())));
@@ -86,7 +81,8 @@ pub fn describe_as_broker(controller: NodeId, image: &MetadataImage, at: &BTreeM
     // rack.
     let racks = image.cluster().brokers().map(|(_, broker)| broker.rack.clone());
     let rack = racks.collect::<Option<Vec<_>>>().and_then(|racks| racks.into_iter().next());
-    LiveBroker { id: controller, endpoints, rack }
+    let own = LiveBroker { id: controller, endpoints, rack };
+    live_brokers(image).chain([own]).collect()
 }
 
 /// The addresses of the leaders of these partitions.

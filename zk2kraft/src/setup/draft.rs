@@ -193,7 +193,7 @@ impl<'a> Draft<'a> {
                 self.listeners.insert(name, protocol);
                 continue;
             };
-            self.notes.push(format!("clients at {name} can't create or delete topics from the takeover until the first broker is restarted: {why}"));
+            self.notes.push(format!("clients at {name} can't create or delete topics from the takeover until the first broker is restarted, and may fail to until the last one is: {why}"));
         }
         if self.known.has_mtls_at(&between) && self.broker.get(AUTHORIZER).is_some() {
             self.notes.push(
