@@ -6,7 +6,7 @@ use kafka_config::definitions::{
     ConfigDefs, Reason, check_topic_in_zookeeper_mode, check_topic_whole, check_whole_bytes,
 };
 use kafka_config::kraft_mode::TargetRelease;
-use kafka_config::kraft_mode::in_metadata::check_for_kafka_4;
+use kafka_config::kraft_mode::in_metadata::{check_for_kafka_4, mend_broker_list};
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
 use metadata_core::record::{ConfigRecord, MetadataRecord, ZkMigrationState};
@@ -118,7 +118,13 @@ fn check(
         ConfigResourceType::Broker => {
             // Configs that were not touched may be older than these rules.
             let touched = wanted.ops.iter().filter_map(|(key, _)| Some((key, after.get(key)?)));
-            touched.into_iter().try_for_each(|(key, value)| ConfigDefs::broker().check(key, value))?;
+            for (key, value) in touched {
+                ConfigDefs::broker().check(key, value)?;
+                if mend_broker_list(key, value).is_some() {
+                    let conflict = format!("{key} has an empty or repeated entry, so Kafka 4 would ignore it");
+                    return Err(Reason::Conflict { conflict, remedy: "leave that entry out" });
+                }
+            }
             check_for_target(defaults.target, ConfigResourceType::Broker, before, after)?;
             check_whole_bytes(after)
         }

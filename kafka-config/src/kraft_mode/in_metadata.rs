@@ -7,7 +7,7 @@
 use metadata_core::image::{ConfigResourceType, MetadataImage};
 use metadata_core::record::ConfigRecord;
 
-use super::SEGMENT_BYTES_MIN;
+use super::{LISTS, SEGMENT_BYTES_MIN, without_leftovers};
 use crate::definitions::Reason;
 
 /// Whether brokers of Kafka 4 start if a topic or a broker has this config, given that Kafka 3.9 accepts it.
@@ -24,6 +24,14 @@ pub fn check_for_kafka_4(kind: ConfigResourceType, name: &str, value: &str) -> R
         return Err(Reason::Conflict { conflict, remedy: "set it to that, or more" });
     }
     Ok(())
+}
+
+/// The value that a broker's dynamic config must have instead, if it is a list with an empty or repeated entry. Kafka 4 would ignore it
+/// with only a line in its log (KIP-1161), and so for example delete what `log.cleanup.policy=compact,compact` has kept.
+/// The settings of listeners are left alone, because they are copied into the broker's file without such entries.
+pub fn mend_broker_list(name: &str, value: &str) -> Option<String> {
+    let is_copied = LISTS.contains(&name) || name.starts_with("listener.name.");
+    Some(without_leftovers(name, value)).filter(|mended| !is_copied && mended != value)
 }
 
 /// How a config was changed instead of being copied.

@@ -15,6 +15,7 @@ use crate::znode::name::DEFAULT;
 use crate::znode::password;
 use crate::znode::{Malformed, Znode};
 use kafka_config::is_password_key;
+use kafka_config::kraft_mode::in_metadata::mend_broker_list;
 
 /// The kind of entity that configs belong to.
 #[derive(Debug, Clone, Copy)]
@@ -60,6 +61,12 @@ impl Importer {
             };
             if let Err(reason) = checked {
                 self.findings.problem(znode_path, Fault { reason, remedy: Remedy::DeleteProperty(name) });
+                continue;
+            }
+            if let Some(value) = mend_broker_list(&name, &text).filter(|_| resource_type == ConfigResourceType::Broker)
+            {
+                let reason = format!("`{name}` has an empty or repeated entry, so Kafka 4 would ignore it");
+                self.findings.problem(znode_path, Fault { reason, remedy: Remedy::SetProperty { name, value } });
                 continue;
             }
             if let Some(vendors) = &mut self.vendors {

@@ -26,6 +26,7 @@
 //! | a name that Kafka would encode differently | copied under its decoded name | problem |
 //! | access control entries for a name with a slash | left out, and deleted | problem |
 //! | a topic config that brokers refuse | copied, and brokers in KRaft mode exit at startup | problem, if configs are checked |
+//! | a broker's list with an empty or repeated entry | copied, and Kafka 4 ignores that config | problem |
 //! | a text that is too long for the log's records | the copy fails, again and again | problem |
 //! | features that only Confluent Server has | copied, and without effect | problem, if they are looked for |
 //!

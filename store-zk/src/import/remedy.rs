@@ -21,6 +21,13 @@ pub enum Remedy {
     DeleteNestedAcls,
     /// Remove this property from the znode, and set it again with Kafka's tools.
     DeleteProperty(String),
+    /// Give a property another value with Kafka's tools.
+    SetProperty {
+        /// The property.
+        name: String,
+        /// What it should be.
+        value: String,
+    },
     /// Remove the lists of throttled replicas from this topic with Kafka's tool for reassignments. (`kafka-configs.sh`
     /// can't do it: it reads the configs first, and brokers can't return one that is so long.)
     ClearThrottles(String),
@@ -67,6 +74,7 @@ impl fmt::Display for Remedy {
                  KRaft mode, which keeps them",
             ),
             Self::DeleteProperty(name) => write!(f, "remove `{name}`, then set it again with kafka-configs.sh"),
+            Self::SetProperty { name, value } => write!(f, "set `{name}` to [{value}] with kafka-configs.sh"),
             Self::ClearThrottles(topic) => write!(
                 f,
                 "once no reassignment needs it, take it out at a broker in ZooKeeper mode, with kafka-reassign-partitions.sh \

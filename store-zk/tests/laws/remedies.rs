@@ -37,6 +37,7 @@ fn follow(problem: &Problem, znodes: &mut Znodes, context: &mut ImportContext) {
         Remedy::GiveSecret(_) if context.secret.is_none() => {
             context.secret = Some(PasswordSecret::new("known to brokers"))
         }
+        Remedy::SetProperty { name, value } => edit(znodes, path, |data| data["config"][name] = value.as_str().into()),
         Remedy::DeleteProperty(name) | Remedy::GiveSecret(name) => edit(znodes, path, |data| {
             if let Some(config) = data["config"].as_object_mut() {
                 config.remove(name);
@@ -98,12 +99,13 @@ fn each_kind_of_remedy_leads_on() {
     let config = |name: &str, value: &str| json!({"version": 1, "config": {name: value}}).to_string();
     let topic =
         |id: &str, replicas: &str| format!(r#"{{"version":2,"topic_id":"{id}","partitions":{{"0":{replicas}}}}}"#);
-    let broken: [(&str, &str); 15] = [
+    let broken: [(&str, &str); 16] = [
         ("/config/brokers/1", "{"),
         ("/config/brokers/one", quota),
         ("/kafka-acl/Group/team/app", r#"{"version":1,"acls":[]}"#),
         ("/config/clients/c", &config("producer_byte_rate", "many")),
         ("/config/brokers/2", &config("ssl.key.password", "x")),
+        ("/config/brokers/<default>", &config("log.cleanup.policy", "compact,compact")),
         ("/brokers/topics/moved", &topic("AQIDBAUGBwieN3m5f0p8Fg", "[1]")),
         ("/config/topics/moved", &config("leader.replication.throttled.replicas", &"0:1,".repeat(9_000))),
         ("/config/users/u", &config("SCRAM-SHA-512", "salt=c2FsdA==,stored_key=a2V5,server_key=a2V5,iterations=8192")),
@@ -120,7 +122,7 @@ fn each_kind_of_remedy_leads_on() {
     let context = ImportContext { secret: None, metadata_version: MetadataVersion::V3_4_IV0 };
     let error = import_tree(&znodes, context.clone()).unwrap_err();
     let kinds: HashSet<_> = error.problems.iter().map(|problem| discriminant(&problem.remedy)).collect();
-    assert_eq!(kinds.len(), 13, "all but the one that nothing has to be done for: {error:?}");
+    assert_eq!(kinds.len(), 14, "all but the one that nothing has to be done for: {error:?}");
     let repaired = repaired(znodes, context).unwrap();
     // Everything that could be kept was kept.
     assert!(repaired.contains_key("/config/users/a%20b") && !repaired.contains_key("/config/users/a+b"));

@@ -134,6 +134,15 @@ fn what_can_not_be_changes_nothing() {
 }
 
 #[test]
+fn a_brokers_list_that_kafka_4_would_ignore_is_refused() {
+    for (value, is_refused) in [("compact,compact", true), ("compact, delete", false)] {
+        let wanted = [alteration(ConfigResource::broker(None), &[("log.cleanup.policy", set(value))])];
+        let decided = alter_configs(&cluster(), &TopicDefaults::default(), &BTreeSet::new(), &wanted);
+        assert_eq!(decided.answer[0].is_err(), is_refused, "{value}");
+    }
+}
+
+#[test]
 fn only_a_new_value_that_the_target_release_refuses_is_refused() {
     let tiny = config_record(&ConfigResource::topic("orders"), "segment.bytes", Some("14".into()));
     let before = then(&cluster(), &[tiny]);
