@@ -53,7 +53,7 @@ pub(super) fn unknown_settings(Facts { brokers, controllers, machines, .. }: &Fa
             *id,
             format!("its settings are unknown, so they can't be compared with the controllers' ({why})"),
             format!(
-                "the controllers must be able to ask it: check {} and {}* in their file, and the firewalls",
+                "the controllers must be able to ask it: see whether it hangs, and check {} and {}* in their file, and the firewalls",
                 keys::INTER_BROKER_LISTENER,
                 keys::CLIENT_PREFIX
             ),

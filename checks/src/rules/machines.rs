@@ -75,7 +75,7 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
         MachineFault::ChangedFile(what) => (
             Code::FileChanged,
             format!("it was started with other settings than its file has: {what}"),
-            "write the settings that are right into the file, and migrate with --despite-differences".to_owned(),
+            "put the values that it runs with back into the file; or, if the file is right, migrate with --despite-differences".to_owned(),
         ),
         MachineFault::LogDirectory { cause, remedy } => (Code::LogDirectory, cause.clone(), remedy.clone()),
         MachineFault::ClosedPort(address) => (

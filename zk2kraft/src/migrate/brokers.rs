@@ -14,7 +14,9 @@ impl Migration<'_> {
     }
 
     pub(super) async fn check_brokers(&self, order: RollOrder) -> Result<(), Failure> {
-        let ready = self.roll(order).check().await?;
+        let mut roll = self.roll(order);
+        let ready = roll.check().await?;
+        roll.look().await?.waiting_for.iter().for_each(|it| self.shell.say(format_args!("it would wait first: {it}")));
         self.shell.say(format_args!("{} can be restarted into KRaft mode", counted(ready, "broker")));
         Ok(())
     }

@@ -31,7 +31,9 @@ impl Migration<'_> {
             .await?
             .ask(&Request::CheckFinalize { despite_brokers: self.despite_brokers })
             .await?;
-        Ok(report.checked.iter().flat_map(describe_finalization).collect())
+        let unasked = "WARNING: with --despite-brokers, the settings and end offsets of a broker that does not answer are not compared";
+        let warning = self.despite_brokers.then(|| unasked.to_owned());
+        Ok(warning.into_iter().chain(report.checked.iter().flat_map(describe_finalization)).collect())
     }
 
     pub(super) async fn finalize(&self) -> Result<(), Failure> {

@@ -26,7 +26,8 @@ pub struct Args {
 
     /// Finalize even if some brokers will no longer get any metadata
     ///
-    /// Meant for rehearsals on a copy of the ZooKeeper, never for a cluster in use.
+    /// Meant for rehearsals on a copy of the ZooKeeper. On a cluster in use, add it only if a run without it has named nothing but
+    /// a running broker that does not answer.
     #[arg(long)]
     despite_brokers: bool,
 

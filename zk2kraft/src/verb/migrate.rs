@@ -24,7 +24,7 @@ pub struct Args {
     yes: bool,
     #[command(flatten)]
     restarts: RestartArgs,
-    /// Finalize and hand over even if the controllers' settings can't be compared, because no broker runs or one does not answer
+    /// Finalize and hand over even if the controllers can't ask a running broker for its settings and end offsets. One that is down is still waited for
     #[arg(long)]
     despite_brokers: bool,
     /// After the hand-over, let this controller begin with an empty log, because its disk is lost for good
