@@ -402,8 +402,8 @@ impl<'a> Cluster<'a> {
         let mut partitions = self.client.metadata(via).await.map_err(Failure::failed)?.partitions;
         // The controllers' own topics last only for seconds.
         partitions.retain(|it| !it.topic.starts_with(broker_service::decide::prompt::PROOF_TOPIC_PREFIX));
-        // Only brokers write to that one.
-        partitions.retain(|it| it.topic != "__consumer_offsets");
+        // Only brokers write to these.
+        partitions.retain(|it| !["__consumer_offsets", "__transaction_state"].contains(&it.topic.as_str()));
         let writes = partitions.iter().map(|it| self.client.write(via, &it.topic, it.partition, 1));
         let written = futures::future::join_all(writes).await;
         let refused: Vec<_> = written.into_iter().filter_map(Result::err).map(|it| it.to_string()).collect();

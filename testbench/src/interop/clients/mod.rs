@@ -4,6 +4,7 @@ mod admin_half_way;
 mod after_hand_over;
 mod new_release;
 mod old_clients;
+mod old_data;
 mod programs;
 
 use super::scenario::{Catalog, Scenario};
@@ -21,6 +22,11 @@ pub(super) const CLIENTS: Catalog = Catalog {
             name: "new-release",
             labels: &["W4", "W8", "W14", "W16", "W19", "W22", "N3"],
             run: |run| Box::pin(new_release::run(run)),
+        },
+        Scenario {
+            name: "old-data",
+            labels: &["W21", "W23", "W24", "W25", "W26"],
+            run: |run| Box::pin(old_data::run(run)),
         },
         Scenario { name: "after-hand-over", labels: &["N2", "N5"], run: |run| Box::pin(after_hand_over::run(run)) },
         Scenario { name: "same-nodes", labels: &["W13"], run: |run| Box::pin(admin_half_way::compare_nodes(run)) },

@@ -5,8 +5,11 @@ use std::time::Duration;
 use controller::failure::Failure;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest};
+use kafka_protocol::messages::{
+    CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest,
+};
 use metadata_core::image::ConfigResourceType;
 use store_zk::client::{ZkAcl, ZkOp};
 
@@ -35,6 +38,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         first.text.contains("failed logins: 0"),
         "by its count of failed logins",
     );
+    check_repeated_entry(&cluster, &machines).await?;
     set_segment_bytes(&cluster, "100000").await?;
     until("the controllers see that", async || names_tiny_segments(&machines).await).await?;
     let back = machines.run(&mut cluster, &["rollback", "--yes"]).await?;
@@ -116,15 +120,46 @@ async fn check_tiny_segments(cluster: &mut Cluster<'_>, machines: &mut Machines<
     set_segment_bytes(cluster, "1048576").await
 }
 
+/// Kafka 4 would ignore that default, and delete the messages of compacted topics.
+async fn check_repeated_entry(cluster: &Cluster<'_>, machines: &Machines<'_>) -> Result<(), Failure> {
+    let set = async |value| set_config(cluster, (ConfigResourceType::Broker, ""), "log.cleanup.policy", value).await;
+    let resource = DescribeConfigsResource::default().with_resource_type(ConfigResourceType::Topic.code());
+    let resource =
+        resource.with_resource_name("orders".into()).with_configuration_keys(Some(vec!["cleanup.policy".into()]));
+    let describe = DescribeConfigsRequest::default().with_resources(vec![resource]);
+    let has_policy = async |policy: &str| {
+        let answer = cluster.client.ask(0, &describe, 4).await;
+        answer
+            .is_ok_and(|it| it.results.iter().flat_map(|it| &it.configs).any(|it| it.value.as_deref() == Some(policy)))
+    };
+    set("compact").await?;
+    until("broker 0 compacts", async || has_policy("compact").await).await?;
+    set("compact,compact").await?;
+    let is_named = async || machines.operator.status().await["held_back"].to_string().contains("to [compact]");
+    let holds = eventually(REACTION_MAX, is_named).await && has_policy("compact").await;
+    cluster.run.check("a default that Kafka 4 would ignore is named, and the previous one stays", holds, "compact");
+    set("delete").await?;
+    until("the next one arrives", async || has_policy("delete").await).await
+}
+
 async fn names_tiny_segments(machines: &Machines<'_>) -> bool {
     machines.operator.status().await["warnings"].to_string().contains("segment.bytes")
 }
 
-/// A broker in ZooKeeper mode writes that itself.
 async fn set_segment_bytes(cluster: &Cluster<'_>, bytes: &'static str) -> Result<(), Failure> {
-    let config = AlterableConfig::default().with_name("segment.bytes".into()).with_value(Some(bytes.into()));
-    let resource = AlterConfigsResource::default().with_resource_type(ConfigResourceType::Topic.code());
-    let resource = resource.with_resource_name("orders".into()).with_configs(vec![config]);
+    set_config(cluster, (ConfigResourceType::Topic, "orders"), "segment.bytes", bytes).await
+}
+
+/// Asks broker 1, which writes that itself while it is in ZooKeeper mode.
+pub(super) async fn set_config(
+    cluster: &Cluster<'_>,
+    (kind, resource_name): (ConfigResourceType, &'static str),
+    name: &'static str,
+    value: &'static str,
+) -> Result<(), Failure> {
+    let config = AlterableConfig::default().with_name(name.into()).with_value(Some(value.into()));
+    let resource = AlterConfigsResource::default().with_resource_type(kind.code());
+    let resource = resource.with_resource_name(resource_name.into()).with_configs(vec![config]);
     let answer =
         cluster.client.ask(1, &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1).await;
     answer.and_then(|it| it.responses.iter().try_for_each(|it| accepted(it.error_code))).map_err(Failure::failed)

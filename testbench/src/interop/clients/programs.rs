@@ -70,7 +70,12 @@ impl<'a> ClientPrograms<'a> {
             python.env("PYTHONPATH", &self.python_path).args(["-c", include_str!("../../../python/clients.py")]);
             python
         };
-        command.args([client, action, &self.bootstrap]).args(topics).stdin(Stdio::null()).kill_on_drop(true);
+        command
+            .args([client, action, &self.bootstrap])
+            .args(topics)
+            .current_dir(&self.run.folder)
+            .stdin(Stdio::null())
+            .kill_on_drop(true);
         let broken = |why: String| Failure::failed(format!("{client} did not get through `{action}`")).why(why);
         let output = timeout(RUN_MAX, command.output()).await.map_err(|_| broken("it hangs".to_owned()))?;
         let output = output.map_err(|error| broken(error.to_string()))?;
