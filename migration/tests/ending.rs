@@ -12,9 +12,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use async_trait::async_trait;
 use broker_registry::Service;
 use metadata_core::error::ErrorKind;
-use metadata_core::id::NodeId;
-use metadata_core::log::MetadataLog;
-use metadata_core::record::ZkMigrationState;
+use metadata_core::id::{NodeId, Position};
+use metadata_core::image::LISTED_CONTROLLER_EPOCH;
+use metadata_core::log::{Append, MetadataLog};
+use metadata_core::record::{RegisterBrokerRecord, VersionedRecord, ZkMigrationState};
+use metadata_core::store::Txn;
 use migration::finalization::{Blocker, Finalization, FinalizationCheck, FinalizeOptions};
 use migration::{Decision, MigrationOptions, State};
 
@@ -234,6 +236,25 @@ async fn finalization_is_refused_with_every_reason_and_dual_writing_goes_on() {
     let is_forgotten =
         tokio::time::timeout(std::time::Duration::from_secs(60), present.wait_for(Option::is_none)).await.is_ok();
     assert!(is_forgotten, "broker 4 still counts as alive in ZooKeeper");
+    end(handle, task).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_controller_is_listed_as_a_broker_after_the_finalization() {
+    let cluster = Cluster::new();
+    let (handle, task) = cluster.start(Service::NoneByOperatorsWord);
+    cluster.log.elect(CONTROLLER);
+    cluster.in_step(&handle).await;
+    let listed =
+        RegisterBrokerRecord { broker_id: NodeId(3000), broker_epoch: LISTED_CONTROLLER_EPOCH, ..Default::default() };
+    let Position { epoch, end_offset } = cluster.log.image().position();
+    let append =
+        Append { epoch, expected: Some(end_offset), txn: Txn::None, records: vec![VersionedRecord::new(listed, 0)] };
+    cluster.log.append(append).await.expect("it is appended");
+    assert_eq!(cluster.log.image().cluster().listed_controllers().count(), 1);
+    let done = handle.finalize(FinalizeOptions { despite_brokers: true, dry_run: false }).await.expect("an answer");
+    assert!(matches!(done, Finalization::Done(_)), "{done:?}");
+    assert_eq!(cluster.log.image().cluster().listed_controllers().count(), 0);
     end(handle, task).await;
 }
 
