@@ -44,8 +44,8 @@ mod tests {
     use super::*;
     use crate::decide::testkit::{broker, image, then};
 
-    const FORMER: NodeId = NodeId(3000);
-    const ACTIVE: NodeId = NodeId(3001);
+    const FIRST: NodeId = NodeId(3000);
+    const SUCCESSOR: NodeId = NodeId(3001);
 
     fn old(fenced: bool) -> RegisterBrokerRecord {
         RegisterBrokerRecord {
@@ -60,41 +60,44 @@ mod tests {
         [("A".to_owned(), Endpoint { host: "c".into(), port: 1, security_protocol: 0 })].into()
     }
 
-    fn with_former_listed() -> MetadataImage {
+    fn with_first_listed() -> MetadataImage {
         let half_way = image(ZkMigrationState::Migration, [old(false).into(), broker(2).into()]);
-        then(&half_way, &list_controller(&half_way, FORMER, &relays()))
+        then(&half_way, &list_controller(&half_way, FIRST, &relays()))
     }
 
     #[test]
     fn only_the_active_controller_is_listed_and_only_half_way() {
         let with_settings = RegisterBrokerRecord { is_migrating_zk_broker: true, ..broker(1) };
         let returned = RegisterBrokerRecord { broker_id: NodeId(2), ..old(false) };
-        let rows: [(&str, MetadataRecord, _, &[NodeId]); 7] = [
-            ("another controller leads", broker(2).into(), relays(), &[ACTIVE]),
-            ("it has no relays", broker(2).into(), BTreeMap::new(), &[]),
-            ("the last old broker has stopped", old(true).into(), relays(), &[]),
-            ("it is back in KRaft mode", broker(1).into(), relays(), &[]),
-            ("it has migration settings", with_settings.into(), relays(), &[]),
-            ("the only new broker has gone back", returned.into(), relays(), &[]),
-            ("the migration has ended", ZkMigrationState::PostMigration.to_record().into(), relays(), &[]),
+        let rows: [(&str, MetadataRecord, _, bool); 7] = [
+            ("both kinds still run", broker(2).into(), relays(), true),
+            ("it has no relays", broker(2).into(), BTreeMap::new(), false),
+            ("the last old broker has stopped", old(true).into(), relays(), false),
+            ("it is back in KRaft mode", broker(1).into(), relays(), false),
+            ("it has migration settings", with_settings.into(), relays(), false),
+            ("the only new broker has gone back", returned.into(), relays(), false),
+            ("the migration has ended", ZkMigrationState::PostMigration.to_record().into(), relays(), false),
         ];
-        for (what, event, relays, expected) in rows {
-            let before = then(&with_former_listed(), &[event]);
-            let after = then(&before, &list_controller(&before, ACTIVE, &relays));
-            assert_eq!(after.cluster().listed_controllers().map(|(id, _)| id).collect::<Vec<_>>(), expected, "{what}");
-            assert_eq!(list_controller(&after, ACTIVE, &relays), [], "{what}");
+        for (what, event, relays, is_listed) in rows {
+            let before = then(&with_first_listed(), &[event]);
+            for active in [FIRST, SUCCESSOR] {
+                let after = then(&before, &list_controller(&before, active, &relays));
+                let listed: Vec<_> = after.cluster().listed_controllers().map(|(id, _)| id).collect();
+                assert_eq!(listed, Vec::from_iter(is_listed.then_some(active)), "{what}");
+                assert_eq!(list_controller(&after, active, &relays), [], "{what}");
+            }
         }
     }
 
     #[test]
     fn a_listed_controller_is_no_broker_and_outlasts_a_snapshot() {
-        let image = with_former_listed();
+        let image = with_first_listed();
         assert_eq!(image.cluster().brokers().map(|(id, _)| id.0).collect::<Vec<_>>(), [1, 2]);
         let mut loaded = MetadataDelta::new(&MetadataImage::empty());
         for record in image.to_records().unwrap() {
             loaded.replay(&record.record).unwrap();
         }
         let listed: Vec<_> = loaded.image().cluster().listed_controllers().map(|(id, it)| (id, it.fenced)).collect();
-        assert_eq!(listed, [(FORMER, false)]);
+        assert_eq!(listed, [(FIRST, false)]);
     }
 }
