@@ -22,6 +22,7 @@ use metadata_core::image::{BrokerRegistration, MetadataImage};
 use migration::gate::LogPhase;
 use migration::propagate::{ControllerMode, Receiver};
 use store_kraft::QuorumLog;
+use store_zk::import::Problem;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::failure::{Action, Failure, Remedy, refuse};
@@ -165,9 +166,10 @@ impl SettingsCheck {
         sentences(&self.found().objections)
     }
 
-    /// What the metadata has that would keep a broker from starting in KRaft mode. Brokers in ZooKeeper mode can write that at any time.
-    pub(crate) fn find_restart_blockers(&self, image: &MetadataImage) -> Vec<Finding> {
+    /// What would keep a broker from starting in KRaft mode, or be lost to it there. Brokers in ZooKeeper mode can write that at any time.
+    pub(crate) fn find_restart_blockers(&self, image: &MetadataImage, held_back: Vec<Problem>) -> Vec<Finding> {
         let mut facts = Facts { image: Some(image.clone()), ..Facts::default() };
+        facts.zookeeper.problems = held_back;
         facts.controllers.target = self.own.target;
         check(Stage::Restart, &facts)
     }

@@ -30,8 +30,7 @@ use kafka_protocol::messages::{
 };
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
-use metadata_core::log::LeaderAndEpoch;
-use metadata_core::log::METADATA_TOPIC;
+use metadata_core::log::{LeaderAndEpoch, METADATA_TOPIC};
 use metadata_core::uuid::Uuid;
 use store_kraft::fetch::{Fetched, FollowerEnd, ObservedLog, SnapshotPiece};
 use store_kraft::log::SnapshotId;

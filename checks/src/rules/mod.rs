@@ -62,6 +62,7 @@ const RULES: &[(Rule, &[Stage])] = {
         (zookeeper::migration_traces, &[]),
         (zookeeper::odd_registrations, &[]),
         (zookeeper::uncopied_znodes, &[]),
+        (zookeeper::held_back_lists, &[Restart]),
         (neighbours::zookeeper_users, &[]),
         (neighbours::monitors, &[]),
         (clients::old_clients, &[Restart]),

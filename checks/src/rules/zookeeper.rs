@@ -1,7 +1,7 @@
 //! Rules for what ZooKeeper shows beside the metadata.
 
 use metadata_core::id::NodeId;
-use store_zk::import::{Concern, Remedy};
+use store_zk::import::{Concern, Problem, Remedy};
 use store_zk::znode::path;
 
 use crate::{Code, ControllerRole, Facts, Finding, MarkerState, MigrationTraces, Subject};
@@ -114,13 +114,7 @@ pub(super) fn migration_traces(facts: &Facts) -> Vec<Finding> {
 
 pub(super) fn uncopied_znodes(Facts { zookeeper, .. }: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
-    found.extend(zookeeper.problems.iter().map(|problem| {
-        let code = match problem.remedy {
-            Remedy::DoWithout(_) => Code::VendorFeature,
-            _ => Code::ZnodeUnreadable,
-        };
-        Finding::new(code, Subject::Znode(problem.path.clone()), &problem.reason, problem.remedy.to_string())
-    }));
+    found.extend(zookeeper.problems.iter().map(describe_problem));
     found.extend(zookeeper.warnings.iter().map(|warning| {
         let code = match warning.concern {
             Concern::NotCopied => Code::NotCopied,
@@ -129,4 +123,22 @@ pub(super) fn uncopied_znodes(Facts { zookeeper, .. }: &Facts) -> Vec<Finding> {
         Finding::new(code, Subject::Znode(warning.path.clone()), &warning.reason, "")
     }));
     found
+}
+
+/// A list that is held back in ZooKeeper is in effect at a broker only until its restart, and may be what keeps messages from being deleted.
+pub(super) fn held_back_lists(Facts { zookeeper, .. }: &Facts) -> Vec<Finding> {
+    zookeeper
+        .problems
+        .iter()
+        .filter(|it| matches!(it.remedy, Remedy::SetProperty { .. }))
+        .map(describe_problem)
+        .collect()
+}
+
+fn describe_problem(problem: &Problem) -> Finding {
+    let code = match problem.remedy {
+        Remedy::DoWithout(_) => Code::VendorFeature,
+        _ => Code::ZnodeUnreadable,
+    };
+    Finding::new(code, Subject::Znode(problem.path.clone()), &problem.reason, problem.remedy.to_string())
 }

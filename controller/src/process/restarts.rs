@@ -75,7 +75,10 @@ impl Controller {
     }
 
     fn find_restart_blockers(&self) -> Vec<Finding> {
-        self.settings_check.iter().flat_map(|it| it.find_restart_blockers(&self.log.image())).collect()
+        self.settings_check
+            .iter()
+            .flat_map(|it| it.find_restart_blockers(&self.log.image(), self.store.held_back()))
+            .collect()
     }
 
     /// Looks at a broker that is about to be restarted, and remembers how its listeners answer, and its end offsets.

@@ -138,6 +138,9 @@ async fn check_repeated_entry(cluster: &Cluster<'_>, machines: &Machines<'_>) ->
     let is_named = async || machines.operator.status().await["held_back"].to_string().contains("to [compact]");
     let holds = eventually(REACTION_MAX, is_named).await && has_policy("compact").await;
     cluster.run.check("a default that Kafka 4 would ignore is named, and the previous one stays", holds, "compact");
+    let dry_run = machines.operator.run(&["migrate", "--dry-run"]).await?;
+    let is_awaited = dry_run.text.lines().any(|it| it.contains("would wait") && it.contains("log.cleanup.policy"));
+    cluster.run.check("no broker that has it is restarted", is_awaited, dry_run);
     set("delete").await?;
     until("the next one arrives", async || has_policy("delete").await).await
 }
