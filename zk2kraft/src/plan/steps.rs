@@ -8,8 +8,8 @@ use super::{Known, Need, Restart, Runbook, Step};
 pub(crate) const HALF_WAY: &str = "You can stop after any broker and go on days later, as long as ZooKeeper and the \
                                    controllers keep running.";
 /// The figures are from docs/kafka-4.md.
-pub(crate) const ADMIN_CLIENTS: &str = "Until the last broker is restarted, librdkafka may fail with NOT_CONTROLLER to create or delete topics, \
-                                        or to add partitions: in our tests once in 100, and up to 21 times with a new client each time. See docs/kafka-4.md.";
+pub(crate) const ADMIN_CLIENTS: &str = "Until the last broker is restarted, librdkafka and sarama may fail with NOT_CONTROLLER to create or delete topics, \
+                                        or to add partitions: in our tests up to 3 times in 100, and 21 times with a new client each time. It is worse at a listener for mTLS. See docs/kafka-4.md.";
 pub(crate) const WORST_CASE: &str = "If most of the controllers fail, brokers keep serving clients, but no partition \
                                      gets a new leader and topics can't be changed until the controllers are back.";
 pub(crate) const ROLLBACK: &str = "`zk2kraft rollback`, and a broker is the controller again within seconds";
