@@ -109,7 +109,7 @@ async fn a_leader_that_is_cut_off_stops_acting_and_what_it_had_not_spread_is_gon
 
     quorum.join(cut);
     reaches(&old, end).await;
-    assert!(has_topic(&old, 5) && !has_topic(&old, 100) && !has_topic(&old, 101));
+    assert_eq!([5, 100, 101].map(|number| has_topic(&old, number)), [true, false, false]);
     drop((old, new));
     quorum.stop_all().await;
     let longest = bytes_of_longest(&quorum);

@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use tokio::io::copy_bidirectional;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -51,10 +52,27 @@ async fn forward(mut from: TcpStream, target: SocketAddr, mut open: watch::Recei
     }
     let Ok(mut to) = TcpStream::connect(target).await else { return };
     let mut watched = open.clone();
+    let ((requests, to_sender), (answers, to_target)) = (from.split(), to.split());
+    let both_ways = async { tokio::try_join!(pass_on(requests, to_target, &open), pass_on(answers, to_sender, &open)) };
     tokio::select! {
-        _ = copy_bidirectional(&mut from, &mut to) => return,
+        _ = both_ways => return,
         _ = watched.wait_for(|open| !*open) => {}
     }
     // Data in transit is lost, and the other side keeps waiting, as behind a dead router.
     let _ = open.wait_for(|open| *open).await;
+}
+
+/// Looks at the route after each read, because what is sent right after a cut can arrive before this task has been told of that.
+async fn pass_on(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, open: &watch::Receiver<bool>) -> std::io::Result<()> {
+    let mut buffer = vec![0; 1 << 16];
+    loop {
+        let count = from.read(&mut buffer).await?;
+        if !*open.borrow() {
+            return std::future::pending().await;
+        }
+        if count == 0 {
+            return to.shutdown().await;
+        }
+        to.write_all(&buffer[..count]).await?;
+    }
 }
