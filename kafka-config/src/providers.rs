@@ -57,12 +57,10 @@ impl Provider {
 
     /// The value, from the content of that file.
     fn find_value(self, content: io::Result<Vec<u8>>, key: &str) -> Result<Option<String>, String> {
-        use io::ErrorKind::{IsADirectory, NotADirectory, NotFound};
+        use io::ErrorKind::{NotADirectory, NotFound};
         match (self, content) {
             (Self::Directory, Ok(bytes)) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
-            (Self::Directory, Err(error)) if matches!(error.kind(), NotFound | IsADirectory | NotADirectory) => {
-                Ok(None)
-            }
+            (Self::Directory, Err(error)) if matches!(error.kind(), NotFound | NotADirectory) => Ok(None),
             (_, Ok(bytes)) => {
                 let text = String::from_utf8(bytes).map_err(|error| error.to_string())?;
                 Ok(Properties::parse(&text).map_err(|error| error.to_string())?.get(key).map(str::to_owned))
@@ -115,7 +113,12 @@ pub(crate) fn has_reference(value: &str) -> bool {
 /// Resolves every reference to one of Kafka's own providers, in a configuration of this machine. `variable` returns the value of an
 /// environment variable.
 pub fn resolve(properties: &Properties, variable: impl Fn(&str) -> Option<String>) -> Resolved {
-    resolve_with(properties, |path| fs::read(path), variable)
+    // Reading a named pipe would wait for a writer.
+    let read = |path: &Path| match fs::metadata(path)?.is_file() {
+        true => fs::read(path),
+        false => Err(io::Error::new(io::ErrorKind::NotFound, "it is not a regular file")),
+    };
+    resolve_with(properties, read, variable)
 }
 
 /// The files that a configuration from another machine refers to, as they were read there.
