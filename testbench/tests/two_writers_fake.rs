@@ -287,6 +287,17 @@ async fn an_empty_zookeeper_empties_no_log() {
     assert_eq!(cluster.led().store.held_back(), []);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_has_caught_up_knows_what_is_held_back() {
+    let cluster = Cluster::new().await;
+    let repeated = r#"{"version":1,"config":{"log.cleanup.policy":"compact,compact"}}"#;
+    let announcement = announce("/config/changes/config_change_", r#"{"version":2,"entity_path":"brokers/<default>"}"#);
+    cluster.zookeeper.foreign(vec![create("/config/brokers/<default>", repeated), announcement]).expect("a default");
+    assert_eq!(cluster.led().store.held_back(), []);
+    cluster.led().handle.catch_up_with_brokers().await.expect("dual-write runs");
+    assert_eq!(cluster.led().store.held_back().len(), 1);
+}
+
 fn quota(entity: &[(&str, &str)], key: &str, value: f64) -> MetadataRecord {
     let part = |(kind, name): &(&str, &str)| QuotaEntityData {
         entity_type: (*kind).to_owned(),

@@ -74,7 +74,7 @@ impl Controller {
             .collect()
     }
 
-    fn find_restart_blockers(&self) -> Vec<Finding> {
+    pub(super) fn find_restart_blockers(&self) -> Vec<Finding> {
         self.settings_check
             .iter()
             .flat_map(|it| it.find_restart_blockers(&self.log.image(), self.store.held_back()))
@@ -117,9 +117,16 @@ impl Controller {
         if self.permits.renew(&brokers, &ask()) {
             return Ok(());
         }
+        let caught_up = self.handle.catch_up_with_brokers().await;
         // This holds for a broker that is down too, which need not wait for anything else.
         refuse(&self.find_restart_blockers(), "no broker may be started in KRaft mode yet")?;
         let roll = self.roll(&RollQuestion { at_once: brokers.len(), ..question }).await?;
+        // Only now, because the roll says better why dual-write does not run.
+        caught_up.map_err(|error| {
+            Failure::blocked("the settings that brokers have written are not known yet")
+                .why(error.to_string())
+                .next("ask again in a moment")
+        })?;
         roll.check_permit(&brokers, at_once, by)?;
         let are_down = brokers.iter().all(|id| roll.down.contains(id));
         self.permits.give(&brokers, &ask(), are_down, |id| roll.in_kraft_mode.contains(&id))

@@ -122,6 +122,23 @@ impl MigrationHandle {
         }
     }
 
+    /// Waits until the store has been asked what brokers have written, and the log has all of it that it can hold. A gate that
+    /// judges settings calls this first, because a new leader is in DUAL_WRITE before its first look. Once the migration is
+    /// finalized it returns at once.
+    ///
+    /// # Errors
+    /// `Unavailable`: dual-write does not run, or has just ended.
+    pub async fn catch_up_with_brokers(&self) -> Result<()> {
+        if self.log.image().zk_migration_state() == ZkMigrationState::PostMigration {
+            return Ok(());
+        }
+        let state = self.status.borrow().state;
+        if state != State::DualWrite {
+            return Err(not_dual_writing(state));
+        }
+        self.settings_turn().await.map(drop)
+    }
+
     /// Takes [`Self::go`] back. Returns the driver's state at that point: in WAIT_FOR_BROKERS, nothing is claimed until
     /// `go` is called again; once ZooKeeper is being claimed it is too late.
     ///

@@ -55,10 +55,12 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 
 /// The brokers' session in ZooKeeper lasted 40 s, and Kafka's default in KRaft mode is 9 s.
 async fn check_freeze(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+    let sessions = cluster.run.shell("cat etc/controller-*.properties | grep '^broker.session.timeout.ms=' | xargs")?;
+    cluster.run.check("Kafka's controllers get the session", sessions.matches("=40000").count() == 3, &sessions);
     cluster.wait_until_in_sync().await?;
     cluster.brokers[1].signal("STOP")?;
-    let is_fenced = async || cluster.client.metadata(0).await.is_ok_and(|it| !it.brokers.contains_key(&1));
-    let was_fenced = eventually(Duration::from_secs(15), is_fenced).await;
+    let is_missing = async || !cluster.client.metadata(0).await.is_ok_and(|it| it.brokers.contains_key(&1));
+    let was_fenced = eventually(Duration::from_secs(15), is_missing).await;
     cluster.run.check("a broker may freeze for as long as before", !was_fenced, "for 15 s");
     cluster.brokers[1].signal("CONT")
 }
@@ -141,6 +143,9 @@ async fn check_repeated_entry(cluster: &Cluster<'_>, machines: &Machines<'_>) ->
     let dry_run = machines.operator.run(&["migrate", "--dry-run"]).await?;
     let is_awaited = dry_run.text.lines().any(|it| it.contains("would wait") && it.contains("log.cleanup.policy"));
     cluster.run.check("no broker that has it is restarted", is_awaited, dry_run);
+    let finalize = machines.operator.run(&["finalize", "--dry-run"]).await?;
+    let is_refused = finalize.was_refused() && finalize.text.contains("log.cleanup.policy");
+    cluster.run.check("it holds the finalization back too", is_refused, finalize);
     set("delete").await?;
     until("the next one arrives", async || has_policy("delete").await).await
 }
