@@ -148,18 +148,28 @@ pub(crate) async fn observe(session: &Arc<dyn ZkSession>) -> Result<Observed> {
     Observed::of(&read_decisive(session).await?)
 }
 
-/// The raw content of the three znodes by path, read in one request.
+/// How often the three znodes are read if the controller changes each time.
+const DECISIVE_READS_MAX: usize = 5;
+
+/// The raw content of the three znodes by path, as they were at one moment. An old server reads them one by one, so the two that
+/// seldom change are read again after the marker.
 pub(crate) async fn read_decisive(session: &Arc<dyn ZkSession>) -> Result<BTreeMap<&'static str, NodeData>> {
     let paths = [path::CONTROLLER_EPOCH, path::CONTROLLER, path::MIGRATION];
-    let reads = paths.map(|path| ZkRead::Data(path.to_owned())).to_vec();
+    let reads = paths.iter().chain(paths[..2].iter().rev()).map(|&path| ZkRead::Data(path.to_owned()));
     let failed = |error| zk_error("read of the controller znodes", error);
-    let outcomes = session.multi_read(reads).await.map_err(failed)?;
-    let found = paths.into_iter().zip(outcomes).filter_map(|(path, outcome)| match outcome {
-        ReadOutcome::Data(node) => Some(Ok((path, node))),
-        ReadOutcome::Failed(ZkCode::NoNode) | ReadOutcome::Children(_) => None,
-        ReadOutcome::Failed(code) => Some(Err(failed(ZkError::definite(code, path)))),
-    });
-    found.collect()
+    for _ in 0..DECISIVE_READS_MAX {
+        let outcomes = session.multi_read(reads.clone().collect()).await.map_err(failed)?;
+        if !outcomes.iter().eq(outcomes.iter().rev()) {
+            continue;
+        }
+        let found = paths.into_iter().zip(outcomes).filter_map(|(path, outcome)| match outcome {
+            ReadOutcome::Data(node) => Some(Ok((path, node))),
+            ReadOutcome::Failed(ZkCode::NoNode) | ReadOutcome::Children(_) => None,
+            ReadOutcome::Failed(code) => Some(Err(failed(ZkError::definite(code, path)))),
+        });
+        return found.collect();
+    }
+    Err(Error::not_applied(ErrorKind::Unavailable, "the controller in ZooKeeper has changed during each look at it"))
 }
 
 fn at(path: &'static str) -> impl Fn(Malformed) -> Error {

@@ -118,8 +118,9 @@ pub trait ZkSession: Send + Sync {
     /// `jute.maxbuffer`, the server closes the connection, hence `Unknown`: check the size with [`ZkOp::wire_size`].
     fn multi(&self, ops: Vec<ZkOp>) -> ZkFuture<Vec<OpResult>>;
 
-    /// Reads all of `reads` from one state of the tree. The outcomes are in the order of the reads, and a node that is
-    /// missing or may not be read only fails its own outcome. An empty list is answered without a request.
+    /// Reads all of `reads`, in their order. A node that is missing or may not be read only fails its own outcome. An empty
+    /// list is answered without a request. Servers before ZooKeeper 3.6 get a request for each read, so another client's
+    /// write may come between two of them.
     fn multi_read(&self, reads: Vec<ZkRead>) -> ZkFuture<Vec<ReadOutcome>>;
 
     /// Reads a node's data and stat. [`ZkCode::NoNode`] if it is absent.

@@ -6,17 +6,59 @@ use std::process::Command;
 use super::debian;
 use super::maven::{Artifact, class_path, jars_in, maven_jars};
 
-/// The release that is downloaded with Maven: the one that Kafka 3.9 ships with.
-const MAVEN_VERSION: &str = "3.8.4";
+/// A release line of ZooKeeper.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ZooKeeperRelease {
+    /// It comes with Kafka up to 2.3.
+    V3_4,
+    /// It comes with Kafka 2.4 to 2.8.
+    V3_5,
+    /// It comes with Kafka 3.0 to 3.5.
+    V3_6,
+    /// It comes with Kafka 3.6 to 3.9.
+    #[default]
+    V3_8,
+    /// No release of Kafka comes with it.
+    V3_9,
+}
 
-/// ZooKeeper's own logger logs everything by default, so the simple one is used instead. ZooKeeper's project file
-/// doesn't include the last two artifacts, but without them the server starts and never serves.
-const MAVEN_ARTIFACTS: [Artifact; 4] = [
-    Artifact { without: &["ch.qos.logback"], ..Artifact::new("org.apache.zookeeper", "zookeeper", MAVEN_VERSION) },
-    Artifact::new("org.slf4j", "slf4j-simple", "1.7.30"),
-    Artifact::new("io.dropwizard.metrics", "metrics-core", "4.1.12.1"),
-    Artifact::new("org.xerial.snappy", "snappy-java", "1.1.10.5"),
-];
+impl ZooKeeperRelease {
+    /// All of them, oldest first.
+    pub const ALL: [Self; 5] = [Self::V3_4, Self::V3_5, Self::V3_6, Self::V3_8, Self::V3_9];
+
+    /// The version that is downloaded.
+    pub const fn version(self) -> &'static str {
+        match self {
+            Self::V3_4 => "3.4.14",
+            Self::V3_5 => "3.5.9",
+            Self::V3_6 => "3.6.4",
+            Self::V3_8 => "3.8.4",
+            Self::V3_9 => "3.9.3",
+        }
+    }
+
+    /// ZooKeeper's own logger logs everything by default, so the simple one is used instead. ZooKeeper's project file
+    /// doesn't include the last two artifacts, but without them the server starts and never serves.
+    fn artifacts(self) -> [Artifact; 4] {
+        let server = Artifact::new("org.apache.zookeeper", "zookeeper", self.version());
+        [
+            Artifact { without: &["ch.qos.logback"], ..server },
+            Artifact::new("org.slf4j", "slf4j-simple", "1.7.30"),
+            Artifact::new("io.dropwizard.metrics", "metrics-core", "4.1.12.1"),
+            Artifact::new("org.xerial.snappy", "snappy-java", "1.1.10.5"),
+        ]
+    }
+}
+
+impl std::str::FromStr for ZooKeeperRelease {
+    type Err = &'static str;
+
+    /// Reads a line, such as `3.5`.
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let is_named = |it: &Self| it.version().rsplit_once('.').is_some_and(|(line, _)| line == text);
+        Self::ALL.into_iter().find(is_named).ok_or("choose 3.4, 3.5, 3.6, 3.8 or 3.9")
+    }
+}
 
 const DEBIAN_PACKAGE: &str = "openjdk-17-jre-headless";
 
@@ -31,15 +73,15 @@ pub struct ZooKeeperProgram {
     pub source: String,
 }
 
-/// Finds a ZooKeeper or downloads one: the one in `ZOOKEEPER_HOME`, or one from Maven, which is cached below cargo's
-/// target folder. Java is installed if it is missing and we have the permission. `say` is called before anything is
+/// Finds a ZooKeeper or downloads one from Maven, which is cached below cargo's target folder. `ZOOKEEPER_HOME` replaces the
+/// default release. Java is installed if it is missing and we have the permission. `say` is called before anything is
 /// downloaded or installed.
 ///
 /// Blocks, for minutes if something has to be downloaded.
 ///
 /// # Errors
 /// Why there is none, and what to install.
-pub fn find_zookeeper(say: &dyn Fn(&str)) -> Result<ZooKeeperProgram, String> {
+pub fn find_zookeeper(release: ZooKeeperRelease, say: &dyn Fn(&str)) -> Result<ZooKeeperProgram, String> {
     let java = match find_java() {
         Some(java) => java,
         None => {
@@ -49,11 +91,11 @@ pub fn find_zookeeper(say: &dyn Fn(&str)) -> Result<ZooKeeperProgram, String> {
             find_java().ok_or("java was installed, but can't be run")?
         }
     };
-    if let Some(home) = std::env::var_os("ZOOKEEPER_HOME") {
+    if let Some(home) = std::env::var_os("ZOOKEEPER_HOME").filter(|_| release == ZooKeeperRelease::default()) {
         return from_home(Path::new(&home), &java);
     }
-    let jars = maven_jars(&format!("zookeeper-{MAVEN_VERSION}"), &MAVEN_ARTIFACTS, say)?;
-    let source = format!("ZooKeeper {MAVEN_VERSION} from Maven");
+    let jars = maven_jars(&format!("zookeeper-{}", release.version()), &release.artifacts(), say)?;
+    let source = format!("ZooKeeper {} from Maven", release.version());
     Ok(ZooKeeperProgram { java, class_path: class_path(&jars), source })
 }
 

@@ -12,6 +12,6 @@ pub mod proxy;
 pub mod server;
 mod shared;
 
-pub use self::install::{ZooKeeperProgram, find_java, find_zookeeper};
+pub use self::install::{ZooKeeperProgram, ZooKeeperRelease, find_java, find_zookeeper};
 pub use self::maven::{Artifact, class_path, maven_jars};
-pub use self::shared::{shared_server, unique_path};
+pub use self::shared::{shared_server, shared_server_of, unique_path};

@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::install::{ZooKeeperProgram, find_zookeeper};
+use super::install::{ZooKeeperProgram, ZooKeeperRelease, find_zookeeper};
 use crate::client::config::Credentials;
 
 const MAIN_CLASS: &str = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
@@ -64,6 +64,8 @@ pub struct ServerTls {
 /// fsync.
 #[derive(Debug, Clone)]
 pub struct ServerOptions {
+    /// The release. Ensembles, TLS and most of `extra` need 3.5 or later.
+    pub release: ZooKeeperRelease,
     /// Java's maximum heap size, for example `256m`.
     pub heap: String,
     /// `jute.maxbuffer` in bytes; the server's own default is 1 048 575.
@@ -89,6 +91,7 @@ pub struct ServerOptions {
 impl Default for ServerOptions {
     fn default() -> Self {
         Self {
+            release: ZooKeeperRelease::default(),
             heap: "256m".to_owned(),
             max_buffer: None,
             force_sync: false,
@@ -140,15 +143,17 @@ pub struct ZkServer {
 }
 
 /// Finds the program once per process, because it may have to be downloaded.
-fn program() -> Result<&'static ZooKeeperProgram, ServerError> {
-    static PROGRAM: OnceLock<Result<ZooKeeperProgram, String>> = OnceLock::new();
-    let found = PROGRAM.get_or_init(|| find_zookeeper(&|message| tracing::warn!("{message}")));
+fn program(release: ZooKeeperRelease) -> Result<&'static ZooKeeperProgram, ServerError> {
+    static PROGRAMS: [OnceLock<Result<ZooKeeperProgram, String>>; ZooKeeperRelease::ALL.len()] =
+        [const { OnceLock::new() }; _];
+    let found =
+        PROGRAMS[release as usize].get_or_init(|| find_zookeeper(release, &|message| tracing::warn!("{message}")));
     found.as_ref().map_err(|reason| ServerError(reason.clone()))
 }
 
 /// Finds the program without blocking the runtime.
-async fn find_program() -> Result<(), ServerError> {
-    let found = tokio::task::spawn_blocking(|| program().map(drop)).await;
+async fn find_program(release: ZooKeeperRelease) -> Result<(), ServerError> {
+    let found = tokio::task::spawn_blocking(move || program(release).map(drop)).await;
     found.unwrap_or_else(|_| Err(ServerError("the search for a ZooKeeper ended early".to_owned())))
 }
 
@@ -166,7 +171,7 @@ impl ZkServer {
     /// There is no ZooKeeper to start, or it didn't serve requests within 30 s (60 s in an ensemble); the message
     /// contains the end of its log.
     pub async fn start(options: ServerOptions) -> Result<Self, ServerError> {
-        find_program().await?;
+        find_program(options.release).await?;
         for _ in 1..PORT_ATTEMPTS_MAX {
             let mut server = Self::new(options.clone())?;
             match server.run().await {
@@ -231,7 +236,7 @@ impl ZkServer {
 
     /// Starts the process without waiting for anything.
     fn launch(&mut self) -> Result<(), ServerError> {
-        let program = program()?;
+        let program = program(self.options.release)?;
         let folder = self.folder.path().to_path_buf();
         self.write_files(&folder).map_err(|error| ServerError::io(&folder.display().to_string(), &error))?;
         let log = fs::File::create(self.log_file())
@@ -434,7 +439,7 @@ impl ZkEnsemble {
     /// # Errors
     /// As for [`ZkServer::start`].
     pub async fn start(count: usize, options: ServerOptions) -> Result<Self, ServerError> {
-        find_program().await?;
+        find_program(options.release).await?;
         for _ in 1..PORT_ATTEMPTS_MAX {
             let mut ensemble = Self::new(count, &options)?;
             match ensemble.run().await {

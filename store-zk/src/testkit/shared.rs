@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use tokio::sync::OnceCell;
 
+use super::install::ZooKeeperRelease;
 use super::maven::target_folder;
 use super::server::{ServerError, ServerOptions, ZkServer};
 
@@ -18,12 +19,20 @@ const FOLDER_PREFIX: &str = "shared-zookeeper-";
 /// # Errors
 /// The same as for [`ZkServer::start`]. A test that needs a real ZooKeeper must fail then, not skip.
 pub async fn shared_server() -> Result<&'static ZkServer, ServerError> {
-    static SERVER: OnceCell<ZkServer> = OnceCell::const_new();
+    shared_server_of(ZooKeeperRelease::default()).await
+}
+
+/// As [`shared_server`], of this release.
+///
+/// # Errors
+/// The same.
+pub async fn shared_server_of(release: ZooKeeperRelease) -> Result<&'static ZkServer, ServerError> {
+    static SERVERS: [OnceCell<ZkServer>; ZooKeeperRelease::ALL.len()] = [const { OnceCell::const_new() }; _];
     let start = || async {
-        let folder = Some(own_folder(&target_folder()));
-        ZkServer::start(ServerOptions { folder, ..ServerOptions::default() }).await
+        let folder = Some(own_folder(&target_folder()).join(release.version()));
+        ZkServer::start(ServerOptions { release, folder, ..ServerOptions::default() }).await
     };
-    SERVER.get_or_try_init(start).await
+    SERVERS[release as usize].get_or_try_init(start).await
 }
 
 /// A folder named after our process id. A value in a static is never dropped, so the folders of processes that have

@@ -12,9 +12,9 @@ use store_zk::client::{
 };
 use store_zk::fake::{self, FakeConnector, FakeZooKeeper};
 use store_zk::testkit::proxy::{FaultProxy, ProxyFault, Requests};
-use store_zk::testkit::unique_path;
+use store_zk::testkit::{ZooKeeperRelease, shared_server_of, unique_path};
 
-use crate::{config, connect, node, session, shared_server};
+use crate::{config, connect, node, session};
 
 /// The ZooKeeper of one test: an empty chroot, and ways to break the connection.
 struct Fixture {
@@ -41,8 +41,8 @@ impl Fixture {
         Self { chroot, backend: Backend::Fake(zookeeper) }
     }
 
-    async fn real() -> Self {
-        let server = shared_server().await;
+    async fn real(release: ZooKeeperRelease) -> Self {
+        let server = shared_server_of(release).await.unwrap();
         let chroot = unique_path();
         let root = session(&server.address()).await;
         root.multi(vec![node(&chroot)]).await.unwrap();
@@ -109,10 +109,18 @@ macro_rules! conformance {
                 crate::run(async { super::cases::$case(super::Fixture::fake().await).await });
             })*
         }
-        mod on_a_real_server {
+        conformance!(on_a_real_server, V3_8: $($case),*);
+        conformance!(on_a_real_3_4, V3_4: $($case),*);
+        conformance!(on_a_real_3_5, V3_5: $($case),*);
+        conformance!(on_a_real_3_6, V3_6: $($case),*);
+        conformance!(on_a_real_3_9, V3_9: $($case),*);
+    };
+    ($module:ident, $release:ident: $($case:ident),*) => {
+        mod $module {
             $(#[test]
             fn $case() {
-                crate::run(async { super::cases::$case(super::Fixture::real().await).await });
+                let release = super::ZooKeeperRelease::$release;
+                crate::run(async { super::cases::$case(super::Fixture::real(release).await).await });
             })*
         }
     };
@@ -138,6 +146,7 @@ conformance!(
     a_child_watch_fires_once,
     an_exists_watch_sees_the_creation_and_the_deletion,
     no_watch_is_left_on_an_absent_node,
+    a_dropped_watch_disturbs_nothing,
     a_watch_ends_with_its_connection,
     a_chroot_confines,
     a_missing_chroot_is_named,
@@ -460,6 +469,19 @@ mod cases {
         let absent = ZkError::definite(ZkCode::NoNode, "/a");
         assert_eq!(s.watch_data("/a").await.map(|_| ()).unwrap_err(), absent);
         assert_eq!(s.watch_children("/a").await.map(|_| ()).unwrap_err(), absent);
+    }
+
+    pub(super) async fn a_dropped_watch_disturbs_nothing(f: Fixture) {
+        let s = f.session().await;
+        s.multi(vec![node("/a")]).await.unwrap();
+        for _ in 0..5 {
+            drop(s.watch_data("/a").await.unwrap());
+            drop(s.watch_exists("/absent").await.unwrap());
+            s.multi(vec![ZkOp::set_data("/a", "x", None)]).await.unwrap();
+        }
+        let (_, watch) = s.watch_data("/a").await.unwrap();
+        s.multi(vec![ZkOp::delete("/a", None)]).await.unwrap();
+        assert_eq!((watch.await, *s.state().borrow()), (WatchEvent::Deleted, SessionState::Connected));
     }
 
     pub(super) async fn a_watch_ends_with_its_connection(f: Fixture) {

@@ -131,7 +131,8 @@ fn the_proxy_counts_requests_and_delays_keep_their_order() {
             set.await.unwrap();
         }
         assert_eq!(read.await.unwrap().stat.version, ZkVersion(50));
-        assert_eq!((proxy.seen(Requests::Multi), proxy.seen(Requests::Any)), (51, 52));
+        // The first request has shown which requests the server knows.
+        assert_eq!((proxy.seen(Requests::Multi), proxy.seen(Requests::Any)), (51, 53));
     });
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use controller::failure::{Failure, blocking};
 use local_process::free_port;
 use store_zk::client::config::Credentials;
+use store_zk::testkit::ZooKeeperRelease;
 use store_zk::testkit::server::{ServerOptions, ZkServer};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
@@ -20,6 +21,8 @@ pub struct Lab {
     folder: TempDir,
     /// Java options for all of Kafka's programs.
     pub(super) java: Vec<String>,
+    /// The release of each ZooKeeper.
+    pub(super) zookeeper_release: ZooKeeperRelease,
 }
 
 impl Lab {
@@ -30,7 +33,7 @@ impl Lab {
     pub fn new(shell: &Shell) -> Result<Self, Failure> {
         let folder = TempDir::with_prefix("interop-");
         let folder = folder.map_err(|error| Failure::failed("can't make a temporary folder").because(&error))?;
-        Ok(Self { shell: shell.clone(), folder, java: Vec::new() })
+        Ok(Self { shell: shell.clone(), folder, java: Vec::new(), zookeeper_release: ZooKeeperRelease::default() })
     }
 
     /// Reports the current step on stderr.
@@ -87,7 +90,11 @@ impl Lab {
     pub async fn zookeeper_with(&self, sasl: Vec<Credentials>) -> Result<ZkServer, Failure> {
         // Sessions of real brokers need up to 60 s to survive on a busy machine.
         let tick = std::time::Duration::from_secs(3);
-        start_zookeeper(ServerOptions { tick, sasl, ..ServerOptions::default() }, &self.shell).await
+        start_zookeeper(
+            ServerOptions { release: self.zookeeper_release, tick, sasl, ..ServerOptions::default() },
+            &self.shell,
+        )
+        .await
     }
 }
 

@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 use controller::failure::Failure;
-use store_zk::testkit::find_zookeeper;
+use store_zk::testkit::{ZooKeeperRelease, find_zookeeper};
 use zk2kraft::cli::{Outcome, Shell, VerbResult};
 
 use crate::kafka::{Kafka, Release};
@@ -16,7 +16,7 @@ pub(crate) struct Args {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum What {
-    /// A ZooKeeper server
+    /// The releases of ZooKeeper that are tested
     Zookeeper,
     /// The jars of Apache Kafka 3.9
     Kafka,
@@ -28,7 +28,10 @@ pub(crate) fn run(args: &Args, shell: &Shell) -> VerbResult {
     let say = |line: &str| shell.note(line);
     for what in &args.what {
         let (found, missing) = match what {
-            What::Zookeeper => (find_zookeeper(&say).map(drop), "no ZooKeeper was found"),
+            What::Zookeeper => (
+                ZooKeeperRelease::ALL.into_iter().try_for_each(|it| find_zookeeper(it, &say).map(drop)),
+                "no ZooKeeper was found",
+            ),
             What::Kafka => (Kafka::find(Release::V3_9, &say).map(drop), "no Kafka was found"),
             What::Kafka4 => (Kafka::find(Release::V4, &say).map(drop), "no Kafka was found"),
         };

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use controller::failure::Failure;
 use serde::Serialize;
+use store_zk::testkit::ZooKeeperRelease;
 use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, columns};
 
 use crate::interop::{
@@ -136,6 +137,10 @@ struct OnlineArgs {
     #[arg(long, value_name = "RELEASE", default_value = "3.9", value_parser = can_migrate)]
     from: Release,
 
+    /// The release of ZooKeeper: 3.4, 3.5, 3.6, 3.8 or 3.9
+    #[arg(long, value_name = "RELEASE", default_value = "3.8")]
+    zookeeper: ZooKeeperRelease,
+
     /// Roll the brokers from ZooKeeper mode straight to KRaft mode of Kafka 4
     #[arg(long)]
     straight_to_4: bool,
@@ -244,6 +249,7 @@ impl OnlineArgs {
             rollback_at,
             to,
             from,
+            zookeeper,
             straight_to_4,
             one_restart,
             trials,
@@ -262,6 +268,7 @@ impl OnlineArgs {
             rollback_at,
             to,
             from,
+            zookeeper,
             straight_to_4: straight_to_4 && whose == Whose::Ours,
             one_restart: one_restart && !(self.compare && number > 0),
             trials,

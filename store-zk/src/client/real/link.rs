@@ -12,12 +12,13 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::runtime::{self, Handle};
+use tokio::runtime::{self, Handle, Runtime};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use zookeeper_client as zk;
 
-use super::diagnose;
+use super::generation::{Generation, OldestGeneration};
+use super::{diagnose, translator};
 #[cfg(not(feature = "tls"))]
 use crate::client::config::TLS_MISSING;
 use crate::client::config::ZkClientConfig;
@@ -71,6 +72,7 @@ pub(super) struct Opened {
     pub(super) runtime: Handle,
     pub(super) session: zk::SessionInfo,
     pub(super) session_timeout: Duration,
+    pub(super) generation: Generation,
 }
 
 /// Why no link could be opened.
@@ -197,45 +199,70 @@ impl Link {
     }
 }
 
-/// Opens a link for a new session, or resumes `session`.
-pub(super) async fn open(config: Arc<ZkClientConfig>, session: Option<zk::SessionInfo>) -> Result<Opened, OpenError> {
+/// Opens a link for a new session, or resumes `session`. It uses only requests that the server knows.
+pub(super) async fn open(
+    config: Arc<ZkClientConfig>,
+    oldest: Arc<OldestGeneration>,
+    session: Option<zk::SessionInfo>,
+) -> Result<Opened, OpenError> {
     let (opened, answer) = oneshot::channel();
     let failed = |reason: String| OpenError::Connect(ConnectError::Config(reason));
     std::thread::Builder::new()
         .name("zookeeper-session".to_owned())
-        .spawn(move || run(&config, session, opened))
+        .spawn(move || run(&config, &oldest, session, opened))
         .map_err(|error| failed(format!("no thread for the ZooKeeper session: {error}")))?;
     answer.await.unwrap_or_else(|_| Err(failed("the thread of the ZooKeeper session ended early".to_owned())))
 }
 
+/// Connects on a new runtime, and again on another as long as the server turns out to be older than expected. Such a server has closed
+/// the connection; a new session on it is left to expire.
+fn connect_in_its_generation(
+    config: &ZkClientConfig,
+    oldest: &OldestGeneration,
+    session: Option<&zk::SessionInfo>,
+) -> Result<(Runtime, zk::Client, Generation), EstablishError> {
+    loop {
+        let runtime = runtime::Builder::new_current_thread().enable_all().event_interval(1).build();
+        let runtime =
+            runtime.map_err(|error| EstablishError::Config(format!("no runtime for the session: {error}")))?;
+        let generation = oldest.get();
+        let client = runtime.block_on(establish(config, generation, session.cloned()))?;
+        match runtime.block_on(async { timeout(config.request_timeout, generation.find_older(&client)).await }) {
+            Ok(None) => return Ok((runtime, client, generation)),
+            Ok(Some(older)) => oldest.lower_to(older),
+            Err(_) => {
+                drop(runtime);
+                return Err(EstablishError::Timeout);
+            }
+        }
+        // Before the client, so that no task is left that would end the session.
+        drop(runtime);
+    }
+}
+
 /// The main function of the connection's thread.
-fn run(config: &ZkClientConfig, session: Option<zk::SessionInfo>, opened: oneshot::Sender<Result<Opened, OpenError>>) {
-    let runtime = match runtime::Builder::new_current_thread().enable_time().event_interval(1).build() {
-        Ok(runtime) => runtime,
+fn run(
+    config: &ZkClientConfig,
+    oldest: &OldestGeneration,
+    session: Option<zk::SessionInfo>,
+    opened: oneshot::Sender<Result<Opened, OpenError>>,
+) {
+    let (runtime, client, generation) = match connect_in_its_generation(config, oldest, session.as_ref()) {
+        Ok((runtime, client, generation)) => (runtime, Arc::new(client), generation),
         Err(error) => {
-            let reason = format!("no runtime for the ZooKeeper session: {error}");
             // The caller may be gone.
-            _ = opened.send(Err(OpenError::Connect(ConnectError::Config(reason))));
+            _ = opened.send(Err(explained(error, config)));
             return;
         }
     };
-    let (link, client) = match runtime.block_on(establish(config, session)) {
-        Ok(client) => {
-            let client = Arc::new(client);
-            (Arc::new(Link::new(Arc::clone(&client), config.connect.to_string())), client)
-        }
-        Err(error) => {
-            let error = explained(error, config);
-            _ = opened.send(Err(error));
-            return;
-        }
-    };
+    let link = Arc::new(Link::new(Arc::clone(&client), config.connect.to_string()));
     let states = client.state_watcher();
     let answer = Opened {
         link: Arc::clone(&link),
         runtime: runtime.handle().clone(),
         session: client.session().clone(),
         session_timeout: client.session_timeout(),
+        generation,
     };
     // From here on only the link and the requests hold the client: the crate ends the session when they drop it.
     drop(client);
@@ -292,12 +319,22 @@ enum EstablishError {
     Config(String),
 }
 
-async fn establish(config: &ZkClientConfig, session: Option<zk::SessionInfo>) -> Result<zk::Client, EstablishError> {
+async fn establish(
+    config: &ZkClientConfig,
+    generation: Generation,
+    session: Option<zk::SessionInfo>,
+) -> Result<zk::Client, EstablishError> {
+    let servers = match generation {
+        Generation::Current | Generation::V3_5 => config.connect.to_string(),
+        Generation::V3_4 => translator::listen(&config.connect).await.map_err(|error| {
+            EstablishError::Config(format!("ZooKeeper 3.4 needs a port of the loopback interface: {error}"))
+        })?,
+    };
     let deadline = Instant::now() + config.connection_timeout;
     let resumed = session.is_some();
     let mut pause = RETRY_PAUSE;
     let client = loop {
-        let attempt = connect_once(config, session.clone());
+        let attempt = connect_once(config, &servers, session.clone());
         match timeout_at(deadline, attempt).await {
             Err(_) => return Err(EstablishError::Timeout),
             Ok(Ok(client)) => break client,
@@ -337,7 +374,11 @@ enum AttemptError {
     Zk(zk::Error),
 }
 
-async fn connect_once(config: &ZkClientConfig, session: Option<zk::SessionInfo>) -> Result<zk::Client, AttemptError> {
+async fn connect_once(
+    config: &ZkClientConfig,
+    servers: &str,
+    session: Option<zk::SessionInfo>,
+) -> Result<zk::Client, AttemptError> {
     let mut connector = zk::Client::connector().with_session_timeout(config.session_timeout).with_fail_eagerly();
     if let Some(session) = session {
         connector = connector.with_session(session);
@@ -350,13 +391,12 @@ async fn connect_once(config: &ZkClientConfig, session: Option<zk::SessionInfo>)
         let options = zk::SaslOptions::digest_md5(sasl.user.clone(), sasl.password.expose().to_owned());
         connector = connector.with_sasl(options);
     }
-    let servers = config.connect.to_string();
     let connected = match &config.tls {
-        None => connector.connect(&servers).await,
+        None => connector.connect(servers).await,
         #[cfg(feature = "tls")]
         Some(files) => {
             let options = super::tls::options(files).map_err(AttemptError::Config)?;
-            connector.with_tls(options).secure_connect(&servers).await
+            connector.with_tls(options).secure_connect(servers).await
         }
         #[cfg(not(feature = "tls"))]
         Some(_) => {

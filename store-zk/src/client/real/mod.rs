@@ -2,9 +2,11 @@
 
 mod convert;
 mod diagnose;
+mod generation;
 mod link;
 #[cfg(feature = "tls")]
 mod tls;
+mod translator;
 
 use std::future::{Future, ready};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -12,11 +14,13 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::future::{Either, TryFutureExt as _};
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use zookeeper_client as zk;
 
+use self::generation::{Generation, OldestGeneration};
 use self::link::{Link, OpenError, Opened};
 use super::config::ZkClientConfig;
 use super::{
@@ -24,27 +28,28 @@ use super::{
     WatchFuture, ZkAcl, ZkCode, ZkConnector, ZkError, ZkFuture, ZkOp, ZkRead, ZkSession, check,
 };
 
-/// Opens sessions with real servers.
+/// Opens sessions with real servers, from ZooKeeper 3.4 on.
 ///
 /// The futures of its sessions must be awaited on a tokio runtime with a timer. Each connection has its own thread, so
 /// that a busy runtime can't delay ZooKeeper's heartbeats.
 #[derive(Debug, Clone)]
 pub struct ZooKeeperConnector {
     config: Arc<ZkClientConfig>,
+    oldest: Arc<OldestGeneration>,
 }
 
 impl ZooKeeperConnector {
     /// Returns a connector for one configuration, and doesn't connect yet.
     pub fn new(config: ZkClientConfig) -> Self {
-        Self { config: Arc::new(config) }
+        Self { config: Arc::new(config), oldest: Arc::default() }
     }
 }
 
 #[async_trait]
 impl ZkConnector for ZooKeeperConnector {
     async fn connect(&self) -> Result<Arc<dyn ZkSession>, ConnectError> {
-        match link::open(Arc::clone(&self.config), None).await {
-            Ok(opened) => Ok(RealSession::first(Arc::clone(&self.config), opened).await),
+        match link::open(Arc::clone(&self.config), Arc::clone(&self.oldest), None).await {
+            Ok(opened) => Ok(RealSession::first(self, opened).await),
             Err(OpenError::Connect(error)) => Err(error),
             // Only a session that is resumed can be expired; the server never answers this to a new one.
             Err(OpenError::Expired) => Err(ConnectError::Unreachable {
@@ -63,6 +68,7 @@ impl ZkConnector for ZooKeeperConnector {
 /// What all connections of one session share.
 struct Core {
     config: Arc<ZkClientConfig>,
+    oldest: Arc<OldestGeneration>,
     /// The id and password that are needed to resume the session.
     session: zk::SessionInfo,
     /// Set once the session can't be resumed any more.
@@ -92,12 +98,14 @@ struct RealSession {
     link: Arc<Link>,
     runtime: Handle,
     session_timeout: Duration,
+    generation: Generation,
 }
 
 impl RealSession {
-    async fn first(config: Arc<ZkClientConfig>, opened: Opened) -> Arc<dyn ZkSession> {
+    async fn first(connector: &ZooKeeperConnector, opened: Opened) -> Arc<dyn ZkSession> {
         let core = Arc::new(Core {
-            config,
+            config: Arc::clone(&connector.config),
+            oldest: Arc::clone(&connector.oldest),
             session: opened.session.clone(),
             over: Mutex::new(None),
             newest: AsyncMutex::new(Newest { session: Weak::new(), link: Arc::clone(&opened.link) }),
@@ -108,8 +116,8 @@ impl RealSession {
     }
 
     fn new(core: Arc<Core>, opened: Opened) -> Arc<Self> {
-        let Opened { link, runtime, session: _, session_timeout } = opened;
-        Arc::new(Self { core, link, runtime, session_timeout })
+        let Opened { link, runtime, session: _, session_timeout, generation } = opened;
+        Arc::new(Self { core, link, runtime, session_timeout, generation })
     }
 
     /// Issues a request: `make` gets the client, and the first poll of the future that it returns must queue the
@@ -233,9 +241,6 @@ async fn multi(client: Arc<zk::Client>, ops: Vec<ZkOp>) -> Result<Vec<OpResult>,
 async fn multi_read(client: Arc<zk::Client>, reads: Vec<ZkRead>) -> Result<Vec<ReadOutcome>, ZkError> {
     let mut reader = client.new_multi_reader();
     for read in &reads {
-        if !check::is_path(read.path()) {
-            return Err(ZkError::definite(ZkCode::BadArguments, read.path()));
-        }
         let added = match read {
             ZkRead::Data(path) => reader.add_get_data(path),
             ZkRead::Children(path) => reader.add_get_children(path),
@@ -250,6 +255,27 @@ async fn multi_read(client: Arc<zk::Client>, reads: Vec<ZkRead>) -> Result<Vec<R
             UnknownCause::ConnectionLost,
             format!("the answer to {} reads has {count} results, of which {} count", reads.len(), outcomes.len()),
         ));
+    }
+    Ok(outcomes)
+}
+
+/// All requests are issued before the first answer is awaited.
+async fn read_singly(client: Arc<zk::Client>, reads: Vec<ZkRead>) -> Result<Vec<ReadOutcome>, ZkError> {
+    let answers = reads.iter().map(|read| match read {
+        ZkRead::Data(path) => Either::Left(
+            client.get_data(path).map_ok(|(data, stat)| ReadOutcome::Data(convert::node_data(data, &stat))),
+        ),
+        ZkRead::Children(path) => {
+            Either::Right(client.list_children(path).map_ok(|names| ReadOutcome::Children(convert::sorted(names))))
+        }
+    });
+    let answers: Vec<_> = answers.collect();
+    let mut outcomes = Vec::with_capacity(reads.len());
+    for (read, answer) in reads.iter().zip(answers) {
+        outcomes.push(match answer.await.map_err(|error| convert::request_error(&error, read.path())) {
+            Ok(outcome) => outcome,
+            Err(error) => ReadOutcome::Failed(error.code().ok_or(error)?),
+        });
     }
     Ok(outcomes)
 }
@@ -276,7 +302,13 @@ impl ZkSession for RealSession {
     }
 
     fn multi_read(&self, reads: Vec<ZkRead>) -> ZkFuture<Vec<ReadOutcome>> {
-        self.request(|client| multi_read(client, reads))
+        if let Some(read) = reads.iter().find(|read| !check::is_path(read.path())) {
+            return Box::pin(ready(Err(ZkError::definite(ZkCode::BadArguments, read.path()))));
+        }
+        match self.generation {
+            Generation::Current => self.request(|client| multi_read(client, reads)),
+            Generation::V3_5 | Generation::V3_4 => self.request(|client| read_singly(client, reads)),
+        }
     }
 
     fn get_data(&self, path: &str) -> ZkFuture<NodeData> {
@@ -351,7 +383,13 @@ impl ZkSession for RealSession {
                 ));
             }
             newest.link.finished().await;
-            let opened = match link::open(Arc::clone(&core.config), Some(core.session.clone())).await {
+            let opened = match link::open(
+                Arc::clone(&core.config),
+                Arc::clone(&core.oldest),
+                Some(core.session.clone()),
+            )
+            .await
+            {
                 Ok(opened) => opened,
                 Err(OpenError::Expired) => {
                     core.set_over(UnknownCause::SessionExpired);

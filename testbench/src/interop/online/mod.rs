@@ -29,6 +29,7 @@ use controller::failure::Failure;
 use controller::fresh_bytes;
 use serde::Serialize;
 use store_zk::client::config::{Credentials, Secret};
+use store_zk::testkit::ZooKeeperRelease;
 use zk2kraft::wording::FailureText as _;
 
 use self::changes::{Changed, Changes};
@@ -91,6 +92,9 @@ pub struct OnlineOptions {
     /// The release of the brokers, and of Kafka's own controllers. With our controllers, brokers older than 3.9 are
     /// upgraded to 3.9, if not to Kafka 4, with the restart in KRaft mode.
     pub from: Release,
+    /// The release of ZooKeeper.
+    #[serde(skip)]
+    pub zookeeper: ZooKeeperRelease,
     /// Whether brokers go from ZooKeeper mode to KRaft mode of Kafka 4 with one restart.
     pub straight_to_4: bool,
     /// Whether brokers are taken over without migration settings, and restarted only once.
@@ -119,6 +123,7 @@ impl Default for OnlineOptions {
             rollback_at: None,
             to: Release::V4,
             from: Release::V3_9,
+            zookeeper: ZooKeeperRelease::default(),
             straight_to_4: false,
             one_restart: false,
             trials: 0,
@@ -191,6 +196,7 @@ async fn go(mut lab: Lab, options: OnlineOptions) -> Result<Report, Failure> {
     let began = Instant::now();
     let login = login(&lab, options).await?;
     lab.java.extend(login.issuer().map(Issuer::java_option));
+    lab.zookeeper_release = options.zookeeper;
     let lab = &lab;
     let franz_go = if options.franz_go { Some(FranzGo::build(lab).await?) } else { None };
     let cluster = cluster(lab, options, &login).await?;

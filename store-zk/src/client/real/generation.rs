@@ -1,0 +1,60 @@
+//! Which requests a server knows. ZooKeeper has no request that tells, and its four-letter commands may be disabled, so the
+//! client tries one. A server answers an unknown request with `Unimplemented`, and closes the connection.
+
+use std::sync::atomic::{AtomicU8, Ordering};
+
+use zookeeper_client as zk;
+
+/// The releases of ZooKeeper that have the same requests, as far as we use them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Generation {
+    /// 3.6 and later.
+    Current = 0,
+    /// It has no multi-read (ZOOKEEPER-3402).
+    V3_5 = 1,
+    /// It has no `create2` (ZOOKEEPER-1297) and no `removeWatches` (ZOOKEEPER-442) either.
+    V3_4 = 2,
+}
+
+impl Generation {
+    /// Returns the next older generation if the server lacks a request of this one. It only reads.
+    pub(super) async fn find_older(self, client: &zk::Client) -> Option<Self> {
+        let (answer, older) = match self {
+            Self::Current => (try_multi_read(client).await, Self::V3_5),
+            Self::V3_5 => (try_watch_removal(client).await, Self::V3_4),
+            Self::V3_4 => return None,
+        };
+        // Any other error shows again with the next request.
+        matches!(answer, Err(zk::Error::Unimplemented)).then_some(older)
+    }
+}
+
+async fn try_multi_read(client: &zk::Client) -> Result<(), zk::Error> {
+    let mut reader = client.new_multi_reader();
+    reader.add_get_data("/")?;
+    reader.commit().await.map(drop)
+}
+
+#[expect(deprecated, reason = "dropping the watch sends the same request, but does not show the answer")]
+async fn try_watch_removal(client: &zk::Client) -> Result<(), zk::Error> {
+    client.check_and_watch_stat("/").await?.1.remove().await
+}
+
+/// The oldest generation that a connector has met. It never returns to a newer one, because the servers of an ensemble differ
+/// while it is upgraded.
+#[derive(Debug, Default)]
+pub(super) struct OldestGeneration(AtomicU8);
+
+impl OldestGeneration {
+    pub(super) fn get(&self) -> Generation {
+        match self.0.load(Ordering::Relaxed) {
+            0 => Generation::Current,
+            1 => Generation::V3_5,
+            _ => Generation::V3_4,
+        }
+    }
+
+    pub(super) fn lower_to(&self, generation: Generation) {
+        self.0.fetch_max(generation as u8, Ordering::Relaxed);
+    }
+}
