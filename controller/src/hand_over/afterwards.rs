@@ -160,20 +160,28 @@ pub async fn afterwards(directory: &Path, security: &ChannelSecurity, within: Du
     }
 }
 
-/// The metadata that the first broker to answer reports to clients.
+/// The metadata that the first broker to answer reports to clients. Its fullest answer counts, because at some listeners we are a user
+/// from whom it hides topics.
 async fn ask(image: &MetadataImage, security: &ChannelSecurity) -> Result<MetadataResponse, String> {
     let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
     let mut reason = "none is registered".to_owned();
     let brokers = image.cluster().brokers().filter(|(_, broker)| !broker.fenced);
-    let endpoints: Vec<Endpoint> = brokers.flat_map(|(_, broker)| broker.endpoints.values().cloned()).collect();
-    for endpoint in &endpoints {
-        let asked = async {
-            let connection = BrokerConnection::open(endpoint, security, NodeId::NONE).await?;
-            connection.with_large_responses().ask(&request, METADATA_VERSION).await
-        };
-        match asked.await {
-            Ok(answer) => return Ok(answer),
-            Err(why) => reason = why,
+    let brokers: Vec<Vec<Endpoint>> = brokers.map(|(_, broker)| broker.endpoints.values().cloned().collect()).collect();
+    for endpoints in &brokers {
+        let mut fullest: Option<MetadataResponse> = None;
+        for endpoint in endpoints {
+            let asked = async {
+                let connection = BrokerConnection::open(endpoint, security, NodeId::NONE).await?;
+                connection.with_large_responses().ask(&request, METADATA_VERSION).await
+            };
+            match asked.await {
+                Ok(answer) if answer.topics.len() >= image.topics().len() => return Ok(answer),
+                Ok(answer) => fullest = fullest.into_iter().chain([answer]).max_by_key(|it| it.topics.len()),
+                Err(why) => reason = why,
+            }
+        }
+        if let Some(answer) = fullest {
+            return Ok(answer);
         }
     }
     Err(reason)
