@@ -83,8 +83,14 @@ pub struct ControllerFacts {
     pub refused_keytabs: BTreeMap<String, String>,
     /// The hosts at which brokers find them, each with its addresses. Empty if they are not known yet.
     pub hosts: BTreeMap<String, Vec<IpAddr>>,
-    /// The same for each of their relays, by the name of the brokers' listener in upper case. A host without addresses could not be resolved.
+    /// The same for each of their relays, with the host that it binds, by the name of the brokers' listener in upper case. A host without addresses could not be resolved.
     pub relay_hosts: BTreeMap<String, BTreeMap<String, Vec<IpAddr>>>,
+    /// The relays that are advertised with other hosts than the one between brokers, or with a port that they don't bind.
+    pub translated_relays: BTreeSet<String>,
+    /// Whether the operator has accepted that only named users are served where a Java class would decide.
+    pub accepts_named_users: bool,
+    /// Whether the file names the users as which brokers log in, for that case.
+    pub names_broker_users: bool,
     /// The listeners, in upper case, whose relays only those can reach who reach them at the brokers, by the operator's word.
     pub firewalled: BTreeSet<String>,
     /// The addresses at which they listen for each other without TLS, although the file does not ask for that.
@@ -124,6 +130,9 @@ impl Default for ControllerFacts {
             refused_keytabs: BTreeMap::new(),
             hosts: BTreeMap::new(),
             relay_hosts: BTreeMap::new(),
+            translated_relays: BTreeSet::new(),
+            accepts_named_users: false,
+            names_broker_users: false,
             firewalled: BTreeSet::new(),
             is_anonymous_super_user_at_brokers: false,
             unprotected_peer_addresses: BTreeSet::new(),
@@ -398,6 +407,13 @@ pub enum MachineFault {
     NoRelease,
     /// A tool of the new release does not start, with these last words.
     ReleaseDoesNotRun(String),
+    /// Kafka's controller does not work with its authorizer or principal builder: the user as which it has logged in, and its last error.
+    PluginTrialFailed {
+        /// The user as which brokers and controllers log in there.
+        user: String,
+        /// The last error that it has logged.
+        why: String,
+    },
     /// The file for KRaft mode can't be made, or the new release refuses it, for this reason.
     ConfigRefused(String),
     /// The new release can't load this class, with Java's words.

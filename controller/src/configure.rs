@@ -81,6 +81,9 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
     let file = BrokerSettings::of(quorum.properties.iter());
     let broker_file = quorum.broker_file.as_deref().map(read_broker_file).transpose()?.unwrap_or_default();
     let firewalled = quorum.properties.get(keys::FIREWALLED_LISTENERS).unwrap_or_default();
+    let with_bound_host = |(name, voters): (&String, &Voters)| {
+        (name.clone(), resolve_hosts(voters.0.values().chain(quorum.bound_addresses.get(name))))
+    };
     Ok(ControllerFacts {
         ids: peers().chain(quorum.voters.iter().flat_map(|voters| &voters.0)).map(|(id, _)| *id).collect(),
         procedure: Procedure::OneRestart,
@@ -92,8 +95,15 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
         own_listener: quorum.listener_name.clone(),
         kerberos: kerberos_listeners(&quorum.properties),
         refused_keytabs: BTreeMap::new(),
-        hosts: quorum.relays.get(quorum.inter_broker_listener()).map(resolve_hosts).unwrap_or_default(),
-        relay_hosts: quorum.relays.iter().map(|(name, voters)| (name.clone(), resolve_hosts(voters))).collect(),
+        hosts: quorum
+            .relays
+            .get(quorum.inter_broker_listener())
+            .map(|it| resolve_hosts(it.0.values()))
+            .unwrap_or_default(),
+        relay_hosts: quorum.relays.iter().map(with_bound_host).collect(),
+        translated_relays: quorum.relays.keys().filter(|name| is_translated(quorum, name)).cloned().collect(),
+        accepts_named_users: quorum.properties.get(keys::NAMED_USERS_ONLY).is_some_and(|it| it.trim() == "true"),
+        names_broker_users: quorum.properties.known(keys::BROKER_USERS)?.is_some(),
         firewalled: firewalled.split(',').map(|name| name.trim().to_uppercase()).collect(),
         unprotected_peer_addresses: peers().filter(|_| is_unprotected).map(|(_, address)| address.clone()).collect(),
         is_anonymous_super_user_at_brokers: file.cluster.accepts_super_users()
@@ -136,13 +146,22 @@ pub fn read_client_security(quorum: &QuorumConfig) -> Result<ChannelSecurity, Co
     client_security(&quorum.client()).map_err(|why| unusable(format!("among the keys {}*: {why}", keys::CLIENT_PREFIX)))
 }
 
+/// Whether a relay is advertised with other hosts than the one between brokers, or with a port that it does not bind.
+fn is_translated(quorum: &QuorumConfig, relay: &str) -> bool {
+    let split = |name: &str| -> (Vec<_>, Vec<_>) {
+        quorum.relays.get(name).iter().flat_map(|it| it.0.values()).filter_map(|it| split_address(it)).unzip()
+    };
+    let ((hosts, ports), bound) = (split(relay), quorum.bound_addresses.get(relay).and_then(|it| split_address(it)));
+    hosts != split(quorum.inter_broker_listener()).0 || bound.is_some_and(|(_, port)| !ports.contains(&port))
+}
+
 /// A name that can't be resolved has no addresses, and is then only compared as it is written.
-fn resolve_hosts(voters: &Voters) -> BTreeMap<String, Vec<IpAddr>> {
+fn resolve_hosts<'a>(addresses: impl Iterator<Item = &'a String>) -> BTreeMap<String, Vec<IpAddr>> {
     let resolve = |address: (&str, u16)| {
         let found = address.to_socket_addrs().into_iter().flatten();
         (address.0.to_owned(), found.map(|it| it.ip().to_canonical()).collect())
     };
-    voters.0.values().filter_map(|address| split_address(address)).map(resolve).collect()
+    addresses.filter_map(|address| split_address(address)).map(resolve).collect()
 }
 
 fn read_broker_file(path: &Path) -> Result<ClusterSettings, ConfigError> {
@@ -216,17 +235,13 @@ fn configure_relay(
     let (quorum, key) = (&config.quorum, keys::relay(name));
     let BrokersListener { protocol, by_certificate, kerberos, .. } =
         BrokersListener::read(&quorum.properties, name).map_err(unusable)?;
-    if by_certificate && name != quorum.inter_broker_listener() {
-        return Err(unusable(format!(
-            "{key}: clients authenticate with mTLS there (ssl.client.auth), and a controller can't pass a certificate on to a \
-             broker: remove that line, and restart the first broker right after the takeover"
-        )));
-    }
     let own = voters.0.get(&config.node_id).and_then(|address| split_address(address));
     let (host, port) = own.ok_or_else(|| unusable(format!("{key}: it does not name controller {}", config.node_id)))?;
     let security_protocol = protocol.unwrap_or(SecurityProtocol::PLAINTEXT).number();
     Ok(ListenerAmongBrokers {
         endpoint: Endpoint { host: host.to_owned(), port, security_protocol },
+        bound_address: quorum.bound_addresses.get(name).cloned(),
+        has_foreign_builder: BrokerSettings::of(quorum.properties.iter()).foreign_builder_at(name).is_some(),
         security: secure_listener(quorum, name, host, kerberos.as_ref())?,
         by_certificate,
     })
@@ -288,6 +303,16 @@ mod tests {
     }
 
     #[test]
+    fn a_relay_may_listen_at_another_address_than_it_advertises() {
+        let brokers = serve("zk2kraft.relay.outside=1@lb:4,2@lb:5\nlisteners=CONTROLLER://:3,outside://:7").unwrap();
+        let relays = brokers.among_brokers.unwrap().listeners;
+        let addresses = relays.values().map(|it| (it.endpoint.port, it.bound_address.as_deref()));
+        assert!(addresses.eq([(1, None), (4, Some("0.0.0.0:7"))]));
+        assert_eq!(brokers.facts.translated_relays, ["OUTSIDE".to_owned()].into());
+        assert!(brokers.facts.relay_hosts["OUTSIDE"].contains_key("0.0.0.0"));
+    }
+
+    #[test]
     fn a_listener_that_could_not_serve_its_clients_is_refused() {
         let map = |entry: &str, more: &str| format!("listener.security.protocol.map={entry}\n{more}");
         let keytab = "listener.name.inside.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required \
@@ -297,10 +322,6 @@ mod tests {
             (map("INSIDE:SASL_PLAINTEXT", keytab), "ticket for kafka/localhost"),
             (map("INSIDE:SSL", ""), "listener INSIDE is SSL, but ssl.keystore.location is missing"),
             (map("CONTROLLER:SSL", "ssl.keystore.type=PEM\nssl.keystore.location=/not/there.pem"), absent),
-            (
-                map("X:SSL", "ssl.client.auth=required\nzk2kraft.relay.x=1@a:4,2@b:4"),
-                "zk2kraft.relay.x: clients authenticate",
-            ),
             (map("", "zk2kraft.client.sasl.mechanism=PLAIN"), "zk2kraft.client.*: sasl.jaas.config is missing"),
         ] {
             let error = serve(&lines).unwrap_err().to_string();

@@ -14,6 +14,9 @@ const ZOOKEEPER_SESSION_DEFAULT: Duration = Duration::from_secs(18);
 /// ZooKeeper grants 20 ticks at most, whatever a client asks for, and its sample file has ticks of 2 s.
 const ZOOKEEPER_SESSION_MAX: Duration = Duration::from_secs(40);
 
+/// Three heartbeats of a broker in KRaft mode.
+const KRAFT_SESSION_MIN: Duration = Duration::from_secs(6);
+
 /// A broker's configuration file.
 #[derive(Clone)]
 pub struct BrokerConfig {
@@ -71,6 +74,11 @@ impl BrokerConfig {
     pub fn zookeeper_session(&self) -> Duration {
         let millis = self.get("zookeeper.session.timeout.ms").and_then(|it| it.parse().ok());
         millis.map_or(ZOOKEEPER_SESSION_DEFAULT, Duration::from_millis).min(ZOOKEEPER_SESSION_MAX)
+    }
+
+    /// The value of `broker.session.timeout.ms` with which it may be silent for as long in KRaft mode.
+    pub fn kraft_session(&self) -> Duration {
+        self.zookeeper_session().max(KRAFT_SESSION_MIN)
     }
 
     /// The settings as the file has them, with references to config providers.

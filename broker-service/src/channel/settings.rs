@@ -8,9 +8,9 @@ use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP
 use kafka_config::cluster_settings::ClusterSettings;
 
 use self::keys::{
-    AUTHORIZER, BETWEEN_BROKERS, CLIENT_AUTH, CONTROL_PLANE, KERBEROS_RULES, KERBEROS_SERVICE, LISTENERS, MECHANISM,
-    MECHANISMS, MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_BETWEEN_BROKERS, PROTOCOL_MAP,
-    PROTOCOL_VERSION, SET_ACL, TIERED,
+    ADVERTISED_LISTENERS, AUTHORIZER, BETWEEN_BROKERS, CLIENT_AUTH, CONTROL_PLANE, KERBEROS_RULES, KERBEROS_SERVICE,
+    LISTENERS, MECHANISM, MECHANISMS, MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_BETWEEN_BROKERS,
+    PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
 };
 
 /// The keys that [`BrokerSettings`] keeps.
@@ -25,6 +25,8 @@ pub mod keys {
     pub const PROTOCOL_BETWEEN_BROKERS: &str = "security.inter.broker.protocol";
     /// The addresses that it binds.
     pub const LISTENERS: &str = "listeners";
+    /// The addresses that it gives to clients, if they are others.
+    pub const ADVERTISED_LISTENERS: &str = "advertised.listeners";
     /// If empty, a certificate need not name its host.
     pub const VERIFY_HOST: &str = "ssl.endpoint.identification.algorithm";
     /// The protocol of each listener.
@@ -54,7 +56,8 @@ pub mod keys {
 }
 
 /// The settings that decide whether a broker can be taken over, and later restarted.
-const LOOKED_AT: [&str; 19] = [
+const LOOKED_AT: [&str; 20] = [
+    ADVERTISED_LISTENERS,
     LISTENERS,
     PROTOCOL_VERSION,
     CONTROL_PLANE,
@@ -79,6 +82,8 @@ const LOOKED_AT: [&str; 19] = [
 /// The authorizers whose entries a controller can apply: Kafka's own.
 pub const KNOWN_AUTHORIZERS: [&str; 2] =
     ["org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer"];
+
+const DEFAULT_BUILDER: &str = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
 
 /// The relevant part of a broker's configuration. Missing settings have Kafka's defaults.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -117,6 +122,38 @@ impl BrokerSettings {
     pub fn inter_broker_listener(&self) -> String {
         let name = self.get(BETWEEN_BROKERS).or_else(|| self.get(PROTOCOL_BETWEEN_BROKERS));
         name.unwrap_or(SecurityProtocol::PLAINTEXT.name()).to_uppercase()
+    }
+
+    /// The listeners at which it looks for its controller in ZooKeeper mode, in upper case: the one between brokers for its shutdown,
+    /// and that of the control plane, if it has one, for everything else (`MetadataCacheControllerNodeProvider`).
+    pub fn listeners_for_controller(&self) -> impl Iterator<Item = String> {
+        [self.inter_broker_listener()].into_iter().chain(self.get(CONTROL_PLANE).map(str::to_uppercase))
+    }
+
+    /// The class of its authorizer, if that is not one of Kafka's.
+    pub fn foreign_authorizer(&self) -> Option<&str> {
+        self.get(AUTHORIZER).filter(|class| !KNOWN_AUTHORIZERS.contains(class))
+    }
+
+    /// The class that names the clients of this listener, if that is not Kafka's and the names matter. A builder can also name clients
+    /// that don't log in, for example by their address, and an authorizer goes by that name.
+    pub fn foreign_builder_at(&self, listener: &str) -> Option<&str> {
+        let do_names_matter = self.get(AUTHORIZER).is_some() || self.has_login_at(listener);
+        self.at(listener, PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER && do_names_matter)
+    }
+
+    /// The address that it advertises to the clients of this listener, if that has another port than it binds, or another host than
+    /// brokers use. Then they may come through a load balancer, or from another network.
+    pub fn translated_address(&self, listener: &str) -> Option<&str> {
+        let find = |key: &str, name: &str| {
+            let mut entries = self.get(key)?.split(',').filter_map(|it| it.trim().split_once("://"));
+            entries.find(|(it, _)| it.eq_ignore_ascii_case(name)).map(|(_, address)| address)
+        };
+        let (address, between) = (find(ADVERTISED_LISTENERS, listener)?, self.inter_broker_listener());
+        let (host, port) = address.rsplit_once(':')?;
+        let is_translated = find(LISTENERS, listener)?.rsplit_once(':')?.1 != port
+            || find(ADVERTISED_LISTENERS, &between)?.rsplit_once(':')?.0 != host;
+        (is_translated && !between.eq_ignore_ascii_case(listener)).then_some(address)
     }
 
     /// `zookeeper.set.acl`: whether other clients of ZooKeeper can't change what it creates there.

@@ -16,6 +16,7 @@ pub mod failed_directories;
 pub mod features;
 pub mod listing;
 pub mod mutation_quota;
+pub mod named_users;
 pub mod partition;
 pub mod producer_ids;
 pub mod prompt;

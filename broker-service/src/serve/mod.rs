@@ -7,6 +7,7 @@ mod banned_hosts;
 mod failed;
 mod features;
 mod lifecycle;
+mod login_service;
 mod neighbours;
 mod observer;
 mod partitions;
@@ -41,6 +42,7 @@ use self::admission::Admission;
 use self::banned_hosts::BannedHosts;
 use self::features::api_versions;
 use self::lifecycle::Lifecycle;
+use self::login_service::LoginService;
 use self::neighbours::RegisteredBrokers;
 use self::observer::Observing;
 use self::partitions::Partitions;
@@ -125,8 +127,12 @@ pub struct AmongBrokers {
 /// A controller's listener that stands in for one of the brokers' listeners.
 #[derive(Debug, Clone)]
 pub struct ListenerAmongBrokers {
-    /// Its address, both advertised and bound, with the security protocol of the brokers' listener.
+    /// The address that it advertises, with the security protocol of the brokers' listener.
     pub endpoint: Endpoint,
+    /// The address at which it listens, `host:port`, if that is another.
+    pub bound_address: Option<String>,
+    /// Whether the brokers have a principal builder of their own there, so that a client is only known by its login.
+    pub has_foreign_builder: bool,
     /// Its certificate, if the protocol uses TLS, and its keytab, if clients use Kerberos. Its users are ignored, because
     /// brokers check passwords.
     pub security: ListenerSecurity,
@@ -441,7 +447,7 @@ impl Serving {
         options: ServeOptions,
     ) -> Result<(Self, impl Future<Output = ()> + Send + 'static), NotListening> {
         let (security, limits, among) = (options.security.clone(), options.limits, options.among_brokers.clone());
-        let (node_id, network) = (options.node_id, Arc::clone(&options.network));
+        let network = Arc::clone(&options.network);
         let service = Arc::new(BrokerService::new(log, migration, writer, options));
         let asked = || Arc::<BrokerService>::clone(&service);
         let port = wire::listen(&*network, listen, asked(), limits, security).await;
@@ -450,12 +456,11 @@ impl Serving {
         let verified = among
             .as_ref()
             .map(|it| Arc::new(VerifiedBrokers::new(it.inter_broker_listener.clone(), it.channel.clone())));
-        for (name, ListenerAmongBrokers { endpoint, security, by_certificate }) in
-            among.iter().flat_map(|among| &among.listeners)
-        {
-            let at = format!("{}:{}", endpoint.host, endpoint.port);
+        for (name, listener) in among.iter().flat_map(|among| &among.listeners) {
+            let ListenerAmongBrokers { endpoint, bound_address, has_foreign_builder, security, by_certificate } =
+                listener;
+            let at = bound_address.clone().unwrap_or_else(|| format!("{}:{}", endpoint.host, endpoint.port));
             let channel = among.as_ref().map(|among| among.channel.clone()).unwrap_or_default();
-            let own = (node_id, endpoint.clone());
             let log = Arc::clone(&service.log);
             let login = match (by_certificate, endpoint.security_protocol >= SASL_PLAINTEXT) {
                 (true, _) => ClientLogin::Certificate,
@@ -464,9 +469,10 @@ impl Serving {
             };
             let verified = verified.clone().filter(|_| matches!(login, ClientLogin::Sasl));
             let neighbours =
-                Arc::new(RegisteredBrokers::new(log, name.clone(), own, channel, verified, &service.options));
+                Arc::new(RegisteredBrokers::new(log, name.clone(), listener, channel, verified, &service.options));
+            let asked: Arc<dyn Service> = if *has_foreign_builder { Arc::new(LoginService(asked())) } else { asked() };
             let port =
-                wire::listen_among_brokers(&*network, &at, asked(), limits, security.clone(), login, neighbours).await;
+                wire::listen_among_brokers(&*network, &at, asked, limits, security.clone(), login, neighbours).await;
             ports.push(port.map_err(|reason| NotListening { address: at, in_place_of: Some(name.clone()), reason })?);
         }
         let running = Arc::clone(&service);

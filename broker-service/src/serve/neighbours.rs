@@ -12,12 +12,13 @@ use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use migration::propagate::deputies;
 
-use super::ServeOptions;
 use super::verified_brokers::VerifiedBrokers;
+use super::{ListenerAmongBrokers, ServeOptions};
 use crate::Principal;
 use crate::channel::{ChannelSecurity, ask_broker};
 use crate::convert::text;
 use crate::decide::authorize::Authorizer;
+use crate::decide::named_users::{NamedUsers, as_login};
 use crate::wire::{Neighbour, Neighbours};
 
 /// The brokers in the log, at their inter-broker listener.
@@ -31,6 +32,8 @@ pub(super) struct RegisteredBrokers {
     verified: Option<Arc<VerifiedBrokers>>,
     cluster_id: String,
     authorizer: Authorizer,
+    named_users: NamedUsers,
+    has_foreign_builder: bool,
     /// Counts up, so that requests are spread over all brokers.
     turn: AtomicUsize,
 }
@@ -39,14 +42,23 @@ impl RegisteredBrokers {
     pub(super) fn new(
         log: Arc<dyn MetadataLog>,
         listener: String,
-        own: (NodeId, Endpoint),
+        relay: &ListenerAmongBrokers,
         security: ChannelSecurity,
         verified: Option<Arc<VerifiedBrokers>>,
         options: &ServeOptions,
     ) -> Self {
-        let (cluster_id, authorizer) =
-            (options.cluster_id.clone(), options.admin.authorizer.clone().unwrap_or_default());
-        Self { log, listener, own, security, verified, cluster_id, authorizer, turn: AtomicUsize::new(0) }
+        Self {
+            log,
+            listener,
+            own: (options.node_id, relay.endpoint.clone()),
+            security,
+            verified,
+            cluster_id: options.cluster_id.clone(),
+            authorizer: options.admin.authorizer.clone().unwrap_or_default(),
+            named_users: options.admin.named_users.clone(),
+            has_foreign_builder: relay.has_foreign_builder,
+            turn: AtomicUsize::new(0),
+        }
     }
 
     fn candidates<'a>(&self, image: &'a MetadataImage) -> Vec<(NodeId, &'a Endpoint)> {
@@ -88,6 +100,11 @@ impl Neighbours for RegisteredBrokers {
     }
 
     fn may_authorize_by_host(&self, user: Option<&Principal>) -> bool {
+        // Either class may go by the address, and there is no way to find out.
+        if self.has_foreign_builder || self.named_users.has_foreign_authorizer {
+            let named = |user: &Principal| if self.has_foreign_builder { as_login(user) } else { user.clone() };
+            return user.is_none_or(|user| !self.named_users.admins.contains(&named(user)));
+        }
         may_authorize_by_host(&self.log.image(), &self.authorizer, user)
     }
 

@@ -1,6 +1,6 @@
 //! The settings in a Kafka controller's configuration file that affect how clients' requests are answered.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -9,10 +9,12 @@ use kafka_config::controller_config::keys;
 use kafka_config::definitions::{ConfigDefs, RemoteStorage, inherited_by_topics};
 use kafka_config::{ConfigError, Properties};
 
+use super::ListenerSettings;
 use crate::Principal;
-use crate::channel::KNOWN_AUTHORIZERS;
+use crate::channel::BrokerSettings;
 use crate::decide::authorize::Authorizer;
 use crate::decide::create_topics::TopicDefaults;
+use crate::decide::named_users::NamedUsers;
 use crate::decide::tokens::TokenSettings;
 use crate::serve::{AdminOptions, BROKER_SESSION_DEFAULT};
 use crate::wire::ListenerLimits;
@@ -23,7 +25,7 @@ const AUTHORIZER_CLASS: &str = "authorizer.class.name";
 const JAVA: &str = "they can't load Java classes";
 
 /// Settings that Kafka's controllers use, but these don't.
-const IGNORED_KEYS: [(&str, &str); 8] = [
+const IGNORED_KEYS: [(&str, &str); 7] = [
     ("alter.config.policy.class.name", JAVA),
     ("client.quota.callback.class", JAVA),
     ("connections.max.idle.ms", "idle connections are closed after ten minutes"),
@@ -31,7 +33,6 @@ const IGNORED_KEYS: [(&str, &str); 8] = [
     ("create.topic.policy.class.name", JAVA),
     ("max.connection.creation.rate", "the rate of new connections is not limited"),
     ("max.connections.per.ip.overrides", "to keep hosts out, use zk2kraft.brokers.max.connections.per.ip.overrides"),
-    ("principal.builder.class", "principals are built as by Kafka's default class"),
 ];
 
 /// The settings in a file that have no effect here, each with the reason.
@@ -70,7 +71,7 @@ impl ServingSettings {
     /// Reads the properties of a controller; missing ones have Kafka's defaults.
     ///
     /// # Errors
-    /// A key with an invalid value, or an authorizer that is not Kafka's own.
+    /// A key with an invalid value.
     pub fn of(properties: &Properties) -> Result<Self, ConfigError> {
         let mut settings = Self::default();
         let admin = &mut settings.admin;
@@ -96,6 +97,7 @@ impl ServingSettings {
         admin.mutation_burst = Duration::from_secs(u64::from(windows) * u64::from(seconds));
         admin.topics = topics(properties)?;
         admin.authorizer = authorizer(properties)?;
+        admin.named_users = named_users(properties, admin.authorizer.as_ref())?;
         settings.names_authorizer = properties.get(AUTHORIZER_CLASS).is_some();
         admin.tokens = tokens(properties)?;
         admin.brokers_address_limits = AddressLimits::read(BROKERS_PREFIX, |key| properties.get(key));
@@ -174,25 +176,35 @@ fn inherited(properties: &Properties) -> Result<BTreeMap<String, String>, Config
     Ok(configs)
 }
 
-fn authorizer(properties: &Properties) -> Result<Option<Authorizer>, ConfigError> {
-    const SUPER_USERS: &str = "super.users";
-    match properties.get(AUTHORIZER_CLASS).map(str::trim) {
-        None | Some("") => return Ok(None),
-        Some(class) if KNOWN_AUTHORIZERS.contains(&class) => {}
-        Some(_) => {
-            let known = KNOWN_AUTHORIZERS.join(" or ");
-            let why = format!(
-                "this controller is not written in Java, and supports only Kafka's own authorizers: use {known}"
-            );
-            return Err(wrong(AUTHORIZER_CLASS, &why));
-        }
-    }
-    let listed = properties.get(SUPER_USERS).unwrap_or_default().split(';').map(str::trim);
+fn principals(properties: &Properties, key: &str) -> Result<BTreeSet<Principal>, ConfigError> {
+    let listed = properties.get(key).unwrap_or_default().split(';').map(str::trim);
     let users = listed.filter(|user| !user.is_empty()).map(str::parse::<Principal>);
+    users.collect::<Result<_, _>>().map_err(|error| wrong(key, &error.to_string()))
+}
+
+fn authorizer(properties: &Properties) -> Result<Option<Authorizer>, ConfigError> {
+    if properties.get(AUTHORIZER_CLASS).is_none_or(|class| class.trim().is_empty()) {
+        return Ok(None);
+    }
     Ok(Some(Authorizer {
-        super_users: users.collect::<Result<_, _>>().map_err(|error| wrong(SUPER_USERS, &error.to_string()))?,
+        super_users: principals(properties, "super.users")?,
         allow_everyone_if_no_acl_found: value(properties, "allow.everyone.if.no.acl.found")?.unwrap_or(false),
     }))
+}
+
+/// Brokers in KRaft mode log in at the controllers' own listener, as one of its users that is a super user.
+fn named_users(properties: &Properties, authorizer: Option<&Authorizer>) -> Result<NamedUsers, ConfigError> {
+    let names = properties.get(keys::LISTENER_NAMES).unwrap_or("CONTROLLER");
+    let own =
+        ListenerSettings::read(properties, names.split(',').next().unwrap_or_default().trim()).unwrap_or_default();
+    let own = own.users.iter().flat_map(|users| users.names()).map(Principal::user);
+    let mut brokers = principals(properties, keys::BROKER_USERS)?;
+    brokers.extend(own.filter(|user| authorizer.is_some_and(|it| it.super_users.contains(user))));
+    Ok(NamedUsers {
+        has_foreign_authorizer: BrokerSettings::of(properties.iter()).foreign_authorizer().is_some(),
+        admins: principals(properties, keys::ADMIN_USERS)?,
+        brokers,
+    })
 }
 
 fn tokens(properties: &Properties) -> Result<Option<TokenSettings>, ConfigError> {
@@ -219,6 +231,7 @@ mod tests {
     use kafka_config::definitions::ConfigType;
 
     use super::*;
+    use crate::channel::KNOWN_AUTHORIZERS;
     use crate::serve::UncleanElections;
 
     fn read(text: &str) -> Result<ServingSettings, ConfigError> {
@@ -292,6 +305,16 @@ mod tests {
     }
 
     #[test]
+    fn with_a_foreign_authorizer_the_super_users_are_not_named_users() {
+        let text = "authorizer.class.name=com.example.Mine\nsuper.users=User:root;User:own\nzk2kraft.admin.users=User:a\n\
+                    zk2kraft.broker.users=User:b\nlistener.security.protocol.map=CONTROLLER:SASL_SSL\nsasl.enabled.mechanisms=PLAIN\n\
+                    listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule \
+                    required user_own=\"x\" user_guest=\"y\";";
+        let (admins, brokers) = ([Principal::user("a")].into(), ["b", "own"].map(Principal::user).into());
+        assert_eq!(read(text).unwrap().admin.named_users, NamedUsers { has_foreign_authorizer: true, admins, brokers });
+    }
+
+    #[test]
     fn what_can_not_be_used_is_named() {
         for wrong in [
             "num.partitions=0",
@@ -301,7 +324,7 @@ mod tests {
             "log.retention.ms=soon",
             "broker.session.timeout.ms=0",
             "max.connections=0",
-            "authorizer.class.name=com.example.Mine",
+            "zk2kraft.admin.users=admin",
             "authorizer.class.name=kafka.security.authorizer.AclAuthorizer\nsuper.users=admin",
         ] {
             let error = read(wrong).unwrap_err().to_string();

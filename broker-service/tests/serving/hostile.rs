@@ -15,7 +15,7 @@ use tokio::io::AsyncWriteExt as _;
 
 use crate::brokers::{fetch, joined, registration};
 use crate::client::Client;
-use crate::logins::{guarded, logged_in};
+use crate::logins::{guarded, guarded_by_foreign_authorizer, logged_in};
 use crate::served::Served;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -134,7 +134,11 @@ pub(crate) fn golden_frames(api: &Api) -> Vec<Vec<u8>> {
 /// A request that is added to [`APIS`] is covered as soon as it has samples.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_request_of_a_user_without_rights_reaches_the_log() {
-    let served = guarded().await;
+    assert_mallory_changes_nothing(guarded().await).await;
+    assert_mallory_changes_nothing(guarded_by_foreign_authorizer().await).await;
+}
+
+async fn assert_mallory_changes_nothing(served: Served) {
     // Its session would expire meanwhile, so it stays fenced.
     assert_eq!(logged_in(&served, "broker").await.ask(&registration(1, 1), 4).await.error_code, 0);
     let before = served.log.image().position();

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use broker_registry::Service;
 use broker_service::channel::Deliveries;
 use broker_service::decide::authorize::Authorizer;
+use broker_service::decide::named_users::NamedUsers;
 use broker_service::serve::{AdminOptions, AdvertisedListener, ServeOptions, Serving};
 use broker_service::wire::{ListenerLimits, ListenerSecurity, PlainUsers};
 use broker_service::write::{MetadataWriter, Turns};
@@ -81,8 +82,8 @@ impl Served {
     }
 
     /// Every client has to authenticate, and the authorizer decides what it may do.
-    pub(crate) async fn start_guarded(users: PlainUsers, authorizer: Authorizer) -> Self {
-        let admin = AdminOptions { authorizer: Some(authorizer), ..AdminOptions::default() };
+    pub(crate) async fn start_guarded(users: PlainUsers, authorizer: Authorizer, named_users: NamedUsers) -> Self {
+        let admin = AdminOptions { authorizer: Some(authorizer), named_users, ..AdminOptions::default() };
         Self::start_in(false, admin, ListenerSecurity::default().with_users(users)).await
     }
 

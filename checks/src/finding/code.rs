@@ -119,14 +119,21 @@ codes! {
         "the broker's release is too old to work with KRaft controllers: upgrade it first";
     BrokerLogin = "BROKER_LOGIN", Blocker,
         "a listener has Kerberos, and the controllers' file lacks a keytab or the same rules (docs/kerberos.md) for \
-         it. Or brokers authenticate to each other with a mechanism or a `principal.builder.class` that is not \
-         Kafka's own: migration mode (docs/migration-mode.md) works. Or with certificates, alone or in addition to \
-         SASL, and the controllers' file lacks their `ssl.client.auth`";
+         it. Or brokers authenticate to each other with a mechanism that is not \
+         Kafka's own: migration mode (docs/migration-mode.md) works. Or the controllers' file lacks the brokers' \
+         `ssl.client.auth` or `principal.builder.class`";
     AuthorizerUnknown = "AUTHORIZER_UNKNOWN", Blocker,
-        "an authorizer that keeps its own rules, for example Ranger's: zk2kraft's controllers support only Kafka's \
-         access control entries";
+        "a broker has an authorizer with rules of its own, for example Ranger's, and the controllers' file does not name \
+         that class";
+    NamedUsersOnly = "NAMED_USERS_ONLY", Blocker,
+        "an authorizer or a principal builder is not Kafka's own, so until the hand-over the controllers change metadata \
+         only for the users that you name (docs/plug-ins.md); accept that by name";
+    BrokerUsersMissing = "BROKER_USERS_MISSING", Blocker,
+        "with such a class, `zk2kraft.broker.users` must name the users as which brokers log in at each other";
+    PluginTrialFailed = "PLUGIN_TRIAL_FAILED", Blocker,
+        "Kafka's controller does not start with such a class, or the class refuses the user of brokers and controllers";
     ControlPlaneListener = "CONTROL_PLANE_LISTENER", Blocker,
-        "brokers with `control.plane.listener.name` would look for the controller at that listener, and not find it";
+        "brokers with `control.plane.listener.name` look for the controller at that listener, and the controllers' file has no relay for it";
     ListenerMismatch = "LISTENER_MISMATCH", Blocker,
         "`listener.security.protocol.map` in the controllers' file has another protocol for a listener than the \
          brokers have, or none";
@@ -191,6 +198,9 @@ codes! {
     RelayOpen = "RELAY_OPEN", Warning,
         "the controllers stand in for a listener without a login, while others have one. Give that port the firewall \
          that it has at the brokers, and name it in `zk2kraft.firewalled.listeners`";
+    RelayUntranslated = "RELAY_UNTRANSLATED", Warning,
+        "brokers advertise other addresses to the clients of a listener than they use among themselves, for example those of \
+         a load balancer, and the controllers don't";
     PartitionOffline = "PARTITION_OFFLINE", Warning,
         "these partitions have no leader, so clients can't read or write them. They are copied as they are";
     PartitionUnderReplicated = "PARTITION_UNDER_REPLICATED", Warning,
@@ -259,7 +269,7 @@ codes! {
 
 impl Code {
     /// The blockers that an operator may accept by name, because only the operator can know that they do no harm.
-    pub const ACCEPTABLE: [Self; 2] = [Self::OldClients, Self::ClientsUnknown];
+    pub const ACCEPTABLE: [Self; 3] = [Self::OldClients, Self::ClientsUnknown, Self::NamedUsersOnly];
 }
 
 impl Serialize for Code {

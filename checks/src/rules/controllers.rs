@@ -100,9 +100,11 @@ fn is_reachable(controllers: &ControllerFacts, relay: &str) -> bool {
 
 fn share_address(controllers: &ControllerFacts, one: &str, other: &str) -> bool {
     let hosts = |relay| controllers.relay_hosts.get(relay).into_iter().flatten();
-    hosts(one).any(|(host, addresses)| {
-        hosts(other).any(|(name, more)| name == host || more.iter().any(|it| addresses.contains(it)))
-    })
+    let binds_all = |relay| hosts(relay).flat_map(|(_, addresses)| addresses).any(IpAddr::is_unspecified);
+    binds_all(one)
+        || hosts(one).any(|(host, addresses)| {
+            hosts(other).any(|(name, more)| name == host || more.iter().any(|it| addresses.contains(it)))
+        })
 }
 
 /// A relay has the logins of the brokers' listener, but not its address.
@@ -159,6 +161,21 @@ pub(super) fn open_relays(facts: &Facts) -> Vec<Finding> {
     );
     let open = relays_where(facts, is_open).filter(|name| !facts.controllers.firewalled.contains(*name));
     open.map(|name| Finding::new(Code::RelayOpen, listener(name), cause, &remedy)).collect()
+}
+
+/// Brokers send their clients to the active controller for changes of topics, at the address that it advertises.
+pub(super) fn untranslated_relays(facts: &Facts) -> Vec<Finding> {
+    let finding = |name: &String| {
+        let cause = "brokers advertise other addresses there than they use among themselves, but the controllers would not. Clients that \
+                     can't reach them could not create or delete topics until the last broker is restarted";
+        let remedy = format!(
+            "unless they can, give the controllers such addresses too: {name} under [controllers.addresses] in zk2kraft.toml, as in \
+             docs/cli/init.md"
+        );
+        Finding::new(Code::RelayUntranslated, listener(name), cause, remedy)
+    };
+    let translated = relays_where(facts, |broker, name| broker.translated_address(name).is_some());
+    translated.filter(|name| !facts.controllers.translated_relays.contains(*name)).map(finding).collect()
 }
 
 /// Our controllers don't connect to each other there, so it would only show after the hand-over.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use broker_service::channel::keys::{AUTHORIZER, PRINCIPAL_BUILDER};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{KafkaRelease, PluginClass, TargetRelease};
 
@@ -57,7 +58,19 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
         MachineFault::MissingClass(PluginClass { name, setting, .. }, why) => (
             Code::ClassMissing,
             format!("the new release can't load {name}, which {setting} names: {why}"),
-            "put its jar, built for that release, into `libs` there, or take that line out".to_owned(),
+            format!(
+                "put its jar, built for that release, into `libs` there{}",
+                // Without these, clients would have other rights.
+                if [AUTHORIZER, PRINCIPAL_BUILDER].iter().any(|it| setting.ends_with(it)) { "" } else { ", or take that line out" }
+            ),
+        ),
+        MachineFault::PluginTrialFailed { user, why } => (
+            Code::PluginTrialFailed,
+            format!("Kafka's controller was tried alone with the authorizer and the principal builder, and did not get to work: {why}"),
+            format!(
+                "brokers and controllers will log in there as {user}: have your authorizer allow that user everything, from 127.0.0.1 too, \
+                 under the name that the builder gives it; give the classes their files on this machine, and their settings in zk2kraft.toml"
+            ),
         ),
         MachineFault::Overridden(key) => (
             Code::BrokerConfigRefused,

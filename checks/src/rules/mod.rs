@@ -8,6 +8,7 @@ mod controllers;
 mod machines;
 mod metadata;
 mod neighbours;
+mod plugins;
 mod shared_settings;
 mod zookeeper;
 
@@ -49,6 +50,7 @@ const RULES: &[(Rule, &[Stage])] = {
         (controllers::exposed_relays, &[Takeover, InCharge]),
         (controllers::joined_networks, &[Takeover, InCharge]),
         (controllers::open_relays, &[]),
+        (controllers::untranslated_relays, &[]),
         (controllers::uncertified_host, &[FirstStart, HandOver]),
         (controllers::missing_authorizer, &[Start]),
         (controllers::missing_super_user, &[FirstStart, HandOver]),
@@ -56,6 +58,8 @@ const RULES: &[(Rule, &[Stage])] = {
         (controllers::refused_keytabs, &[FirstStart]),
         (controllers::missing_files, &[]),
         (controllers::unchecked_files, &[]),
+        (plugins::unaccepted_classes, &[FirstStart, Takeover]),
+        (plugins::missing_broker_users, &[FirstStart, Takeover]),
         (zookeeper::ownerless_registrations, &[Launch]),
         (zookeeper::access_lists, &[FirstStart, Takeover]),
         (zookeeper::open_broker_list, &[]),

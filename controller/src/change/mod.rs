@@ -235,10 +235,14 @@ pub fn decide(change: &Change, ground: &Ground<'_>) -> Decided<Result<String, Re
             let wanted = owner.alteration(keys.iter().map(|key| (key.clone(), None)));
             only(quotas::alter(image, &[wanted]), |()| format!("{owner} no longer has {}", names(keys)))
         }
-        Change::AddAcl(_) | Change::RemoveAcl(_) if *serves && rules.authorizer.is_none() => refused(
-            KafkaError::SecurityDisabled,
-            "this controller has no authorizer.class.name, so access control entries would not be enforced",
-        ),
+        Change::AddAcl(_) | Change::RemoveAcl(_)
+            if *serves && (rules.authorizer.is_none() || rules.named_users.has_foreign_authorizer) =>
+        {
+            refused(
+                KafkaError::SecurityDisabled,
+                "this controller has no authorizer.class.name of Kafka's own, so access control entries would not be enforced",
+            )
+        }
         Change::AddAcl(entry) => {
             only(acls::create(image, &[(AclId(*fresh_id), entry.in_image())]), |()| format!("entry added: {entry}"))
         }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use broker_service::Principal;
 use broker_service::channel::BrokerSettings;
-use broker_service::channel::keys::VERIFY_HOST;
+use broker_service::channel::keys::{ADVERTISED_LISTENERS, VERIFY_HOST};
 use broker_service::settings::{ListenerSettings, listener_files};
 use broker_service::wire::{ClientCertificates, certificate_names_host, certificate_principal};
 use kafka_config::cluster_settings::{ACCEPT_PREFIX, Role, role_of};
@@ -169,8 +169,18 @@ fn convert_file(config: &ControllerConfig, protocol: SecurityProtocol) -> Proper
         _ => !key.starts_with(keys::OUR_PREFIX),
     };
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
-    select(&quorum.as_broker_config().without_zookeeper(), is_kept)
-        .with(VOTERS, quorum.voters.clone().unwrap_or_default())
+    let mut file = select(&quorum.as_broker_config().without_zookeeper(), is_kept);
+    let advertised = quorum.voters.as_ref().and_then(|voters| voters.0.get(&config.node_id));
+    if let (Some(bound), Some(advertised)) = (&config.listener, advertised) {
+        if quorum.bound_addresses.len() > 1 {
+            file.set(keys::LISTENERS, format!("{name}://{bound}"));
+        }
+        // With `kraft.version` 1 each of Kafka's controllers replaces its address among the voters by this one.
+        if bound != advertised {
+            file.set(ADVERTISED_LISTENERS, format!("{name}://{advertised}"));
+        }
+    }
+    file.with(VOTERS, quorum.voters.clone().unwrap_or_default())
         .with(keys::LISTENER_NAMES, name)
         .with(PROTOCOL_MAP, format!("{name}:{protocol}"))
         .with(keys::LOG_DIRS, data_dir.display())
@@ -187,6 +197,13 @@ mod tests {
 
     fn successor(text: &str) -> Successor {
         Successor::of(&ControllerConfig::of(Properties::parse(&[FILE, text].concat()).unwrap()).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn kafkas_controller_listens_and_advertises_as_ours_did_without_the_relays() {
+        let successor = successor("listeners=CTRL://:1,PLAINTEXT://:2\nzk2kraft.relay.plaintext=3000@c:9092");
+        let addresses = [keys::LISTENERS, ADVERTISED_LISTENERS].map(|key| successor.properties().get(key));
+        assert_eq!(addresses, [Some("CTRL://0.0.0.0:1"), Some("CTRL://c:9093")]);
     }
 
     #[test]

@@ -7,6 +7,8 @@ use std::sync::LazyLock;
 use super::role::{Role, is_compared, role_of, roles};
 use crate::definitions::{ConfigDefs, in_units_of_topics};
 use crate::is_secret;
+use crate::kraft_mode::STANDARD_AUTHORIZER;
+use crate::kraft_mode::removed::advice;
 use crate::providers::has_reference;
 
 /// With this prefix before a setting's name, and the value `true`, the controllers' file accepts that its value of that
@@ -73,8 +75,10 @@ impl ComparedSetting {
             "log.retention.ms" if value.starts_with('-') => "-1".to_owned(),
             ALLOW_EVERYONE => value.to_lowercase(),
             SUPER_USERS => Vec::from_iter(split_users(&value).collect::<BTreeSet<_>>()).join(";"),
-            // Kafka's two authorizers have the same rules, and a takeover refuses every other class.
-            AUTHORIZER if !value.is_empty() => "an authorizer".to_owned(),
+            // Kafka's own authorizers have the same rules.
+            AUTHORIZER if value == STANDARD_AUTHORIZER || advice(AUTHORIZER, &value).is_some() => {
+                "an authorizer".to_owned()
+            }
             _ => value,
         }
     }

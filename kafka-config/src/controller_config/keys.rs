@@ -11,7 +11,8 @@ pub const NODE_ID: &str = "node.id";
 pub const LOG_DIRS: &str = "log.dirs";
 /// Takes precedence over [`LOG_DIRS`], as in Kafka.
 pub const METADATA_LOG_DIR: &str = "metadata.log.dir";
-/// Where the controller listens for brokers in KRaft mode or with migration settings: `NAME://HOST:PORT`.
+/// Where the controller listens for brokers in KRaft mode or with migration settings: `NAME://HOST:PORT`. Further entries are for
+/// relays that don't listen at the address which they advertise.
 pub const LISTENERS: &str = "listeners";
 /// The name of that listener.
 pub const LISTENER_NAMES: &str = "controller.listener.names";
@@ -52,9 +53,18 @@ pub const DELETED_TOPICS_SHARE: &str = "zk2kraft.max.deleted.topics.share";
 pub const BROKER_FILE: &str = "zk2kraft.brokers.config";
 /// The brokers' `inter.broker.protocol.version`.
 pub const BROKER_PROTOCOL_VERSION: &str = "zk2kraft.brokers.inter.broker.protocol.version";
+/// With a Java class for rights or names: the users who may change all metadata, separated by semicolons.
+pub const ADMIN_USERS: &str = "zk2kraft.admin.users";
+/// Likewise, the users as which brokers on ZooKeeper log in.
+pub const BROKER_USERS: &str = "zk2kraft.broker.users";
+/// `true` accepts that only those users are served.
+pub const NAMED_USERS_ONLY: &str = "zk2kraft.named.users.only";
 
 /// Our keys, except for those that only have a prefix in common.
-pub const OURS: [&str; 14] = [
+pub const OURS: [&str; 17] = [
+    ADMIN_USERS,
+    BROKER_USERS,
+    NAMED_USERS_ONLY,
     FIREWALLED_LISTENERS,
     PEER_VOTERS,
     PEER_LISTENER,

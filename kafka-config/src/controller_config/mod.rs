@@ -61,7 +61,7 @@ impl ControllerConfig {
         let node_id = parse(properties, keys::NODE_ID, parse_node_id)?
             .ok_or_else(|| invalid(keys::NODE_ID, "set it to an id that no broker has, for example 3000"))?;
         let data_dir = read_data_dir(properties)?;
-        let listener = parse(properties, keys::LISTENERS, |text| parse_listener(text, &quorum.listener_name))?;
+        let listener = quorum.bound_addresses.get(&quorum.listener_name).cloned();
         let peer_listener = parse(properties, keys::PEER_LISTENER, address_of)?;
         let peer_listener = peer_listener.or_else(|| quorum.peers.as_ref()?.0.get(&node_id).cloned());
         if peer_listener.is_none() && quorum.peers.is_some() {
@@ -137,14 +137,4 @@ fn read_data_dir(properties: &Properties) -> Result<PathBuf, ConfigError> {
         (None, Some(dir)) if !dir.contains(',') => Ok(dir.into()),
         _ => Err(invalid(keys::LOG_DIRS, "set it to one directory, which only this controller uses")),
     }
-}
-
-/// The address in `NAME://HOST:PORT`. Without a host it is that of all interfaces, as in Kafka.
-fn parse_listener(text: &str, name: &str) -> Result<String, String> {
-    let address =
-        text.split_once("://").filter(|(given, rest)| given.eq_ignore_ascii_case(name) && !rest.contains(','));
-    let (_, address) = address.ok_or_else(|| {
-        format!("a controller has one listener, named by {}: {name}://HOST:PORT", keys::LISTENER_NAMES)
-    })?;
-    address_of(&if address.starts_with(':') { format!("0.0.0.0{address}") } else { address.to_owned() })
 }

@@ -8,7 +8,7 @@ use metadata_core::metadata_version::MetadataVersion;
 
 use super::{invalid, keys, parse};
 use crate::cluster_settings::ACCEPT_PREFIX;
-use crate::{BrokerConfig, ConfigError, Properties, SecurityProtocol, Voters, resolve, split_address};
+use crate::{BrokerConfig, ConfigError, Properties, SecurityProtocol, Voters, address_of, resolve, split_address};
 
 /// The usual name of the controllers' own listener.
 const USUAL_LISTENER_NAME: &str = "CONTROLLER";
@@ -46,6 +46,9 @@ pub struct QuorumConfig {
     /// Their addresses in place of the brokers' listeners, by name in upper case. It has the listener between brokers, or is empty,
     /// and then the brokers need migration settings.
     pub relays: BTreeMap<String, Voters>,
+    /// The addresses in `listeners`, by name in upper case: that of their own listener, and those of relays. They are this file's
+    /// own, and stand for those of the other controllers.
+    pub bound_addresses: BTreeMap<String, String>,
     /// Their addresses for each other.
     pub peers: Option<Voters>,
     /// How those connections are secured.
@@ -70,6 +73,7 @@ impl Default for QuorumConfig {
             voters: None,
             named_inter_broker_listener: None,
             relays: BTreeMap::new(),
+            bound_addresses: BTreeMap::new(),
             peers: None,
             peer_protocol: PeerProtocol::Unset,
             metadata_version: None,
@@ -102,6 +106,7 @@ impl QuorumConfig {
             named_inter_broker_listener: upper_case(keys::INTER_BROKER_LISTENER)?
                 .or(upper_case(keys::INTER_BROKER_PROTOCOL)?),
             relays: read_relays(&properties)?,
+            bound_addresses: parse(&properties, keys::LISTENERS, parse_listeners)?.unwrap_or_default(),
             peers: parse(&properties, keys::PEER_VOTERS, str::parse)?,
             peer_protocol: read_peer_protocol(&properties)?,
             metadata_version: parse(&properties, keys::METADATA_VERSION, parse_first_version)?,
@@ -119,6 +124,16 @@ impl QuorumConfig {
                 keys::INTER_BROKER_LISTENER
             );
             return Err(invalid(&keys::relay(other), why));
+        }
+        let is_used = |name: &&String| **name == config.listener_name || config.relays.contains_key(*name);
+        if let Some(name) = config.bound_addresses.keys().find(|name| !is_used(name)) {
+            let why = format!(
+                "{name} is neither the controllers' listener {}, which {} names, nor has it addresses in {}",
+                config.listener_name,
+                keys::LISTENER_NAMES,
+                keys::relay(name)
+            );
+            return Err(invalid(keys::LISTENERS, why));
         }
         config.check_addresses()?;
         Ok(config)
@@ -183,6 +198,19 @@ fn read_relays(properties: &Properties) -> Result<BTreeMap<String, Voters>, Conf
         }
     }
     Ok(relays)
+}
+
+/// Entries of the form `NAME://HOST:PORT`. Without a host it is that of all interfaces, as in Kafka.
+fn parse_listeners(text: &str) -> Result<BTreeMap<String, String>, String> {
+    let mut listeners = BTreeMap::new();
+    for entry in text.split(',').map(str::trim) {
+        let (name, address) = entry.split_once("://").ok_or("write each listener as NAME://HOST:PORT")?;
+        let host = if address.starts_with(':') { "0.0.0.0" } else { "" };
+        if listeners.insert(name.to_uppercase(), address_of(&format!("{host}{address}"))?).is_some() {
+            return Err(format!("it names {name} twice"));
+        }
+    }
+    Ok(listeners)
 }
 
 fn read_peer_protocol(properties: &Properties) -> Result<PeerProtocol, ConfigError> {

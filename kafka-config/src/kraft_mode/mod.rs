@@ -3,7 +3,7 @@
 //! - [`removed`]: settings that are no longer accepted, and their replacements;
 //! - [`changed_defaults`]: settings whose default has changed, and the lines that keep the old one;
 //! - [`BrokerConfig::as_broker`] and [`BrokerConfig::as_controller`]: whole configurations, for a cluster that is
-//!   stopped while it is converted to KRaft; the next one builds on them;
+//!   stopped while it is converted to KRaft; the next two build on them;
 //! - [`in_kraft_mode`]: a broker's configuration when controllers are running already and theirs shows how to reach
 //!   them;
 //! - [`needed_at_start`]: dynamic configs that a broker must also have in its file;
@@ -94,13 +94,17 @@ impl BrokerConfig {
             controller.set(key, value);
         }
         self.shared(&mut controller, quorum);
+        self.add_controllers_user(&mut controller);
+        controller
+    }
+
+    /// Controllers authorize requests, so they must be able to talk to each other first.
+    fn add_controllers_user(&self, controller: &mut Properties) {
         if self.adds_login() {
-            // Controllers authorize requests, so they must be able to talk to each other first.
             let users = self.properties.get(SUPER_USERS).map(str::trim).filter(|users| !users.is_empty());
             let known = users.map(|users| format!("{users};")).unwrap_or_default();
             controller.set(SUPER_USERS, format!("{known}User:{CONTROLLER_USER}"));
         }
-        controller
     }
 
     /// The settings that KRaft still has, with their current names and values.
@@ -120,11 +124,26 @@ impl BrokerConfig {
         })
     }
 
+    /// The keys that Kafka does not know, and that may therefore configure a plug-in.
+    pub fn list_plugin_keys(&self) -> impl Iterator<Item = &str> {
+        let is_kafkas = |key: &str| {
+            role_of(key).is_some()
+                || advice(key, "").is_some()
+                || ConfigDefs::broker().meant_by(key).is_some()
+                || ["listener.name.", "config.providers"].iter().any(|prefix| key.starts_with(prefix))
+        };
+        self.properties.keys().filter(move |key| !is_kafkas(key))
+    }
+
     /// The settings among these that a controller with a listener of this name needs.
     pub(crate) fn of_controller(&self, listener: &str) -> Properties {
         let listeners_own = format!("listener.name.{}.", listener.to_lowercase());
         let (all, mut own) = (self.without_zookeeper(), Properties::new());
-        let has_plugin = all.keys().any(|key| role_of(key) == Some(Role::Plugin));
+        let is_plugin = |(key, value): (&str, &str)| match key {
+            "authorizer.class.name" => !["", STANDARD_AUTHORIZER].contains(&value.trim()),
+            _ => key == "principal.builder.class" || role_of(key) == Some(Role::Plugin),
+        };
+        let has_plugin = all.iter().any(is_plugin);
         let is_needed = |key: &str| is_controllers(key, has_plugin) || key.starts_with(&listeners_own);
         for (key, value) in all.iter().filter(|(key, _)| is_needed(key)) {
             own.set(key, value);

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use checks::{MachineFacts, MachineFault};
+use checks::{Facts, MachineFacts, MachineFault, Severity, Stage, check};
 use controller::control::Request;
-use controller::failure::Failure;
+use controller::failure::{Failure, refuse};
 use controller::hand_over::{HandedOver, KafkaRelease};
 use controller::{Seal, StatusReport};
 use kafka_config::Properties;
@@ -20,11 +20,12 @@ use store_kraft::log::FoundQuorumState;
 use tokio::time::timeout;
 
 use super::inspection::{add_report, ask_kafka, describe_failure, load_classes, try_ports};
+use super::plugin_trial::PluginTrial;
 use super::units::{controller_unit, kafka_service, kafka_unit};
 use crate::fleet::Place;
 use crate::machine::{Machine, Script, ScriptOutput, encode, read_release};
 use crate::restart::judge_storage_tool;
-use crate::setup::{FILE_NAME, MigrationFile, Placeholders, Port};
+use crate::setup::{FILE_NAME, MigrationFile, Placeholders};
 use crate::wording::failure_of_object;
 
 const FUNCTIONS: &str = include_str!("controller.sh");
@@ -267,28 +268,19 @@ impl<'a> ControllerHost<'a> {
         self.call(shell_command!("read_journal \"$service\"")).await.map(|it| it.text("journal")).unwrap_or_default()
     }
 
-    /// Where its controller listens at this port.
-    pub(crate) fn address(&self, port: Port) -> String {
-        format!("{}:{}", self.host(), self.file.controllers.port(port))
-    }
-
     /// Has a copy of the program listen at the controller's ports.
     ///
     /// # Errors
     /// The program does not run there, or can't have a port.
     pub(crate) async fn listen(&self, program: &OwnProgram) -> Result<(), Failure> {
-        let ports = [Port::Peers, Port::Metrics, Port::Own].map(|port| self.file.controllers.port(port));
-        let addresses = ports
-            .into_iter()
-            .chain(self.file.relays().map(|(_, port)| port))
-            .map(|port| format!("{}:{port}", self.host()));
+        let addresses = self.file.list_listeners().map(|(name, _)| self.file.bound_address(name, self.id));
         let (copy, check) = self.bring_program(program).await?;
         let script = self.script().then(check).then(shell_command!("listen {}{}", copy, as_arguments(addresses)));
         let output = self.machine.run(&script).await?;
         match output.has("listening") {
             false => Err(Failure::failed("a controller could not listen there")
                 .why(output.text("not-listening"))
-                .next(format!("in {FILE_NAME}, choose another controllers.first_port, or name the machine by one of its own addresses"))),
+                .next(format!("in {FILE_NAME}, choose another controllers.first_port, or set controllers.listen_host if that name is not one of the machine's own addresses"))),
             true => Ok(()),
         }
     }
@@ -311,9 +303,25 @@ impl<'a> ControllerHost<'a> {
             Ok(output) => {
                 add_report(&mut facts, &output, classes, began);
                 facts.faults.extend(output.has("no-systemd").then_some(MachineFault::NoSystemd));
+                let is_missing =
+                    |it: &MachineFault| matches!(it, MachineFault::MissingClass(..) | MachineFault::NoRelease);
+                if let Some(kafkas) = kafkas.filter(|_| !facts.faults.iter().any(is_missing)) {
+                    facts.faults.extend(self.try_plugins(kafkas).await);
+                }
                 facts
             }
             Err(failure) => facts.with(describe_failure(&failure)),
+        }
+    }
+
+    /// Runs Kafka's controller alone for a moment, if its file has an authorizer or a principal builder that is not Kafka's own.
+    async fn try_plugins(&self, kafkas: &Properties) -> Option<MachineFault> {
+        let trial = PluginTrial::of(kafkas)?;
+        match trial.command() {
+            Ok(command) => {
+                self.call(command).await.map_or_else(|it| Some(describe_failure(&it)), |it| trial.judge(&it))
+            }
+            Err(fault) => Some(fault),
         }
     }
 
@@ -340,7 +348,15 @@ impl<'a> ControllerHost<'a> {
             "run_kafka_tool \"$user\" kafka-storage.sh \"$(base64 <\"$data/kafka.properties\")\" 'info --config'"
         );
         match judge_storage_tool(&self.call(ask).await?.text("kafka")) {
-            Ok(None) => Ok(()),
+            Ok(None) => {
+                // The rules of an authorizer may have changed since `check`.
+                let file = self.call(shell_command!("emit file <\"$data/kafka.properties\"")).await?;
+                let fault = self.try_plugins(&Properties::from_latin1(file.bytes("file").unwrap_or_default())?).await;
+                let machines = fault.into_iter().map(|it| MachineFacts::new(self.host(), None).with(it)).collect();
+                let mut found = check(Stage::Restart, &Facts { machines, ..Facts::default() });
+                found.retain(|it| it.severity == Severity::Blocker);
+                refuse(&found, &format!("Kafka's controller would not work on {}", self.host()))
+            }
             Ok(Some(why)) | Err(why) => {
                 Err(Failure::blocked(format!("Kafka's controller would not start on {}", self.host()))
                     .why(why)
@@ -432,7 +448,7 @@ impl<'a> ControllerHost<'a> {
         let call = shell_command!(
             "run_kafka_tool \"$user\" kafka-features.sh {} --command-config --bootstrap-controller {} {}",
             encode(client.text()),
-            self.address(Port::Own),
+            self.file.advertised_address(&self.file.controllers.listener, self.id),
             arguments
         );
         let output = self.call(call).await?;

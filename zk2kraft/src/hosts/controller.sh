@@ -95,6 +95,39 @@ start_kafka_without_log() {
     run_command "$start_kafka"
 }
 
+# Runs Kafka's controller alone, on the loopback interface and on a temporary directory. $1 is its encoded file, and $2 the name of its
+# listener. It registers with a request to itself, which needs the same right as those of brokers, and leaves its address in the log.
+try_kafka_controller() {
+    id "$user" >/dev/null 2>&1 || user=nobody
+    folder=$(mktemp -d)
+    trap '[ ! -s "$folder/pid" ] || run_as "$user" sh -c "kill -9 \$(cat $folder/pid)" 2>/dev/null; wait; rm -rf "$folder"' EXIT
+    trap 'exit 1' HUP INT PIPE TERM
+    port=$((20000 + $$ % 10000))
+    while grep -qs ":$(printf %04X $port) " /proc/net/tcp /proc/net/tcp6; do port=$((port + 1)); done
+    at=127.0.0.1:$port
+    {
+        decode "$1"
+        printf '\n%s' "listeners=$2://$at" "advertised.listeners=$2://$at" "controller.quorum.voters=$id@$at" "log.dirs=$folder/data"
+    } >"$folder/properties"
+    chown -R "$user" "$folder"
+    # Only that user's shell writes into that user's folder.
+    run_as "$user" env LOG_DIR="$folder" KAFKA_HEAP_OPTS=-Xmx256m sh -c '
+        exec >"$0/output" 2>&1
+        "$1/kafka-storage.sh" format --cluster-id=dHJpYWwtb2YtcGx1Z2lucw --config "$0/properties" || exit
+        echo $$ >"$0/pid"
+        exec "$1/kafka-server-start.sh" "$0/properties"' "$folder" "$release/bin" &
+    left=120
+    while [ $left -gt 0 ] && kill -0 $! 2>/dev/null && ! grep -qs ClusterAuthorizationException "$folder/output"; do
+        if grep -qsaF 127.0.0.1 "$folder"/data/__cluster_metadata-0/*.log; then
+            emit registered </dev/null
+            return
+        fi
+        left=$((left - 1))
+        sleep 0.5
+    done
+    run_as "$user" grep -s '^Caused by: \|^[a-zA-Z.]*\(Exception\|Error\)' "$folder/output" | head -n 20 | cut -c 1-300 | emit errors
+}
+
 # Reports the object of a verb, whatever its exit code.
 run_verb() { "$program" "$@" --json 2>/dev/null | tail -n 1 | emit object; }
 

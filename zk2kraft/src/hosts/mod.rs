@@ -13,6 +13,7 @@ mod controller;
 mod counters;
 mod inspection;
 mod log_listing;
+mod plugin_trial;
 mod units;
 
 pub(crate) use self::broker::BrokerHost;

@@ -32,6 +32,8 @@ pub struct Known {
     pub listeners: BTreeMap<String, SecurityProtocol>,
     /// Those at which clients authenticate with mTLS alone.
     pub with_mtls: BTreeSet<String>,
+    /// The brokers' `control.plane.listener.name`, in upper case.
+    pub control_plane_listener: Option<String>,
     /// The listener between brokers; `None` if they have several, and did not say which one it is.
     pub inter_broker_listener: Option<String>,
     /// The address at that listener of each broker that runs.
@@ -52,6 +54,7 @@ impl Known {
             facts.brokers.listeners.values().flatten().map(|(name, protocol)| (name.clone(), *protocol)).collect();
         let has_mtls = |name: &&String| settings().any(|broker| broker.has_mtls_at(name));
         known.with_mtls = known.listeners.keys().filter(has_mtls).cloned().collect();
+        known.control_plane_listener = settings().find_map(|broker| broker.listeners_for_controller().nth(1));
         let only = known.listeners.keys().next().filter(|_| known.listeners.len() == 1).cloned();
         let told = settings().next().map(|broker| broker.inter_broker_listener());
         known.inter_broker_listener = facts.controllers.inter_broker_listener.clone().or(told).or(only);

@@ -4,14 +4,22 @@ use super::Known;
 use crate::setup::{FIRST_PORT, Port};
 
 impl Known {
-    /// The listeners at which only clients are, and the controllers stand in. They can't pass a client's certificate on.
-    fn client_listeners(&self) -> Vec<&String> {
+    /// The other listeners than that between brokers at which the controllers stand in. They can't pass a client's certificate on.
+    fn further_listeners(&self) -> Vec<&String> {
         let between = self.inter_broker_listener.as_ref().filter(|_| !self.choices.migration_mode);
         let served: Vec<_> = match &self.choices.file {
             Some(file) => file.brokers.listeners.keys().collect(),
-            None => self.listeners.keys().filter(|name| !self.with_mtls.contains(*name)).collect(),
+            None => self
+                .listeners
+                .keys()
+                .filter(|name| !self.with_mtls.contains(*name) || self.is_control_plane(name))
+                .collect(),
         };
         served.into_iter().filter(|name| between.is_some_and(|between| between != *name)).collect()
+    }
+
+    fn is_control_plane(&self, listener: &str) -> bool {
+        self.control_plane_listener.as_deref() == Some(listener)
     }
 
     /// What firewalls must allow.
@@ -26,16 +34,18 @@ impl Known {
         if !self.choices.migration_mode {
             ports.push(format!("{} for brokers and for clients of {between}", port(Port::InterBroker)));
         }
-        ports.extend(
-            self.client_listeners()
-                .into_iter()
-                .zip(port(Port::Clients)..)
-                .map(|(name, port)| format!("{port} for clients of {name}")),
-        );
+        ports.extend(self.further_listeners().into_iter().zip(port(Port::Clients)..).map(|(name, port)| {
+            format!(
+                "{port} for {} of {name}",
+                if self.is_control_plane(name) { "brokers, in place" } else { "clients" }
+            )
+        }));
+        let has_exceptions = self.choices.file.as_ref().is_some_and(|file| !file.controllers.addresses.is_empty());
         format!(
-            "on the controllers {}, {} for Prometheus. They connect to ZooKeeper, and to every listener of the brokers",
+            "on the controllers {}, {} for Prometheus{}. They connect to ZooKeeper, and to every listener of the brokers",
             ports.join(", "),
-            port(Port::Metrics)
+            port(Port::Metrics),
+            if has_exceptions { ", unless [controllers.addresses] has others" } else { "" }
         )
     }
 }

@@ -37,6 +37,9 @@ fn every_command_can_be_typed_and_the_ports_are_those_of_this_clusters_listeners
         commands.for_each(|command| assert_can_be_typed(&command));
         assert_eq!(known.ports().contains("9094 for clients of CLIENTS"), has_clients, "{}", known.ports());
     }
+    let control =
+        Known { with_mtls: ["CLIENTS".to_owned()].into(), control_plane_listener: Some("CLIENTS".into()), ..known() };
+    assert!(control.ports().contains("9094 for brokers, in place of CLIENTS"), "{}", control.ports());
 }
 
 #[test]

@@ -16,7 +16,7 @@ use super::log_directories::judge_log_directories;
 use crate::export::BrokerLogs;
 use crate::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure};
 use crate::machine::AT_ONCE;
-use crate::setup::{FILE_NAME, Port, Setup};
+use crate::setup::{FILE_NAME, QUORUM, Setup};
 
 /// Adds the facts of every machine, with the brokers' files and log directories. `security` is for the connections to brokers.
 ///
@@ -30,17 +30,23 @@ pub(super) async fn add_machines(setup: &Setup, security: &ChannelSecurity, fact
     };
     let listeners: Vec<Result<_, Failure>> = join_all(hosts.iter().map(listen)).await;
     let listening = || hosts.iter().zip(&listeners).filter(|(_, it)| it.is_ok()).map(|(host, _)| host);
-    let addresses =
-        |ports: &[Port]| listening().flat_map(|host| ports.iter().map(|port| host.address(*port))).collect::<Vec<_>>();
-    let for_brokers =
-        addresses(if setup.file.brokers.migration_mode { &[Port::Own] } else { &[Port::Own, Port::InterBroker] });
+    let addresses = |names: &[&str]| -> Vec<_> {
+        listening().flat_map(|host| names.iter().map(|name| setup.file.advertised_address(name, host.id))).collect()
+    };
+    let own = setup.file.controllers.listener.as_str();
+    let is_for_brokers = |name: &&str| {
+        *name == setup.file.brokers.inter_broker_listener
+            || facts.brokers.settings.values().any(|it| it.listeners_for_controller().any(|it| it == *name))
+    };
+    let relays = setup.file.relays().map(|(name, _)| name.as_str()).filter(is_for_brokers);
+    let for_brokers = addresses(&[own].into_iter().chain(relays).collect::<Vec<_>>());
     let relayed = facts
         .zookeeper
         .registrations
         .values()
         .flat_map(|it| &it.endpoints)
         .filter(|(name, _)| setup.file.brokers.listeners.contains_key(*name));
-    let mut for_controllers = addresses(&[Port::Peers, Port::Own]);
+    let mut for_controllers = addresses(&[QUORUM, own]);
     for_controllers.extend(relayed.map(|(_, listener)| listener.to_string()));
     let servers = setup.file.zookeeper_servers();
     for_controllers.extend(servers.iter().cloned());

@@ -247,9 +247,8 @@ async fn a_new_disk_is_named_before_the_restart() {
 }
 
 /// What keeps brokers from being taken over, by the settings in a broker's file.
-const UNFIT: [(&str, Code); 9] = [
+const UNFIT: [(&str, Code); 8] = [
     ("inter.broker.protocol.version=2.8", Code::BrokerProtocol),
-    ("control.plane.listener.name=SASL_PLAINTEXT", Code::ControlPlaneListener),
     (
         "security.inter.broker.protocol=SASL_PLAINTEXT\nsasl.mechanism.inter.broker.protocol=PLAIN",
         Code::ListenerMismatch,

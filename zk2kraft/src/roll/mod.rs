@@ -41,7 +41,7 @@ use crate::restart::back::{missing, no_such_broker};
 use crate::restart::checks::not_started;
 use crate::restart::disks::Disks;
 use crate::restart::prepare::{Checks, Prepared, prepare};
-use crate::setup::{MigrationFile, Port};
+use crate::setup::MigrationFile;
 use crate::wording::{FailureText as _, counted, format_duration};
 
 /// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
@@ -371,8 +371,7 @@ impl<'a> Roll<'a> {
         let Prepared { new, mut remarks } = self.convert(id, &old, &before).await?;
         match &restarter {
             Restarter::Machine(host, file) => {
-                let port = file.controllers.port(Port::Own);
-                let addresses: Vec<_> = file.controllers.hosts.iter().map(|host| format!("{host}:{port}")).collect();
+                let addresses = file.advertised_addresses(&file.controllers.listener);
                 let mut facts = Facts { accepted: file.accepted_codes(), ..Facts::default() };
                 facts.controllers.target = file.target_release();
                 facts.machines.push(host.inspect(Some(&new), &addresses).await.0);

@@ -41,8 +41,8 @@ mod with_rcgen {
     }
 
     /// A controller is both server and client.
-    fn of_host(host: &str) -> Result<CertificateParams, Error> {
-        let mut params = named(host, &[host])?;
+    fn of_host(host: &str, names: &[&str]) -> Result<CertificateParams, Error> {
+        let mut params = named(host, names)?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         Ok(params)
     }
@@ -56,7 +56,7 @@ mod with_rcgen {
     pub(in crate::setup) fn certify_controller(host: &str, authority_key: &str) -> Result<String, String> {
         explained((|| {
             let (key, issuer) = (KeyPair::generate()?, Issuer::new(of_authority()?, KeyPair::from_pem(authority_key)?));
-            Ok(key.serialize_pem() + &of_host(host)?.signed_by(&key, &issuer)?.pem())
+            Ok(key.serialize_pem() + &of_host(host, &[host])?.signed_by(&key, &issuer)?.pem())
         })())
     }
 
@@ -70,9 +70,9 @@ mod with_rcgen {
         files.check(host).map_err(|error| error.to_string())
     }
 
-    /// A signing request for `host` with this key.
-    pub(in crate::setup) fn request_certificate(host: &str, key: &str) -> Result<String, String> {
-        explained((|| of_host(host)?.serialize_request(&KeyPair::from_pem(key)?)?.pem())())
+    /// A signing request with this key for `host`, which is reached by these names.
+    pub(in crate::setup) fn request_certificate(host: &str, names: &[&str], key: &str) -> Result<String, String> {
+        explained((|| of_host(host, names)?.serialize_request(&KeyPair::from_pem(key)?)?.pem())())
     }
 }
 
@@ -98,7 +98,7 @@ mod with_rcgen {
         generate_key().map(drop)
     }
 
-    pub(in crate::setup) fn request_certificate(_: &str, _: &str) -> Result<String, String> {
+    pub(in crate::setup) fn request_certificate(_: &str, _: &[&str], _: &str) -> Result<String, String> {
         generate_key()
     }
 }

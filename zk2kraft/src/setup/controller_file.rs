@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use checks::Code;
 use kafka_config::Properties;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use metadata_core::id::NodeId;
 
+use super::addresses::{METRICS, QUORUM};
 use super::migration_file::{MigrationFile, Port};
 
 /// In a setting, this and a name stand for the controller's copy of that file in the folder of secrets.
@@ -39,9 +41,14 @@ impl MigrationFile {
     ) -> ControllerFile {
         let Self { controllers, brokers, .. } = self;
         let own = &controllers.listener;
-        let at = |port: u16| {
-            controllers.members().map(|(id, host)| format!("{id}@{host}:{port}")).collect::<Vec<_>>().join(",")
+        let at = |listener: &str| {
+            let voters = controllers.members().map(|(id, _)| format!("{id}@{}", self.advertised_address(listener, id)));
+            voters.collect::<Vec<_>>().join(",")
         };
+        let is_translated = |listener: &&str| self.bound_address(listener, id) != self.advertised_address(listener, id);
+        let bound =
+            [own.as_str()].into_iter().chain(self.relays().map(|(name, _)| name.as_str()).filter(is_translated));
+        let bound: Vec<_> = bound.map(|name| format!("{name}://{}", self.bound_address(name, id))).collect();
         let protocols = brokers.listeners.iter().map(|(name, protocol)| format!(",{name}:{protocol}"));
         let mut placed = Properties::new()
             .with(keys::PROCESS_ROLES, "controller")
@@ -49,13 +56,19 @@ impl MigrationFile {
             .with(keys::LOG_DIRS, controllers.data_dir(id))
             .with("zookeeper.connect", &self.zookeeper)
             .with(keys::LISTENER_NAMES, own)
-            .with(keys::LISTENERS, format!("{own}://{host}:{}", controllers.port(Port::Own)))
-            .with(keys::VOTERS, at(controllers.port(Port::Own)))
+            .with(keys::LISTENERS, bound.join(","))
+            .with(keys::VOTERS, at(own))
             .with(keys::INTER_BROKER_LISTENER, &brokers.inter_broker_listener)
             .with(PROTOCOL_MAP, format!("{own}:{}{}", controllers.protocol, protocols.collect::<String>()))
-            .with(keys::METRICS_LISTENER, format!("{host}:{}", controllers.port(Port::Metrics)))
-            .with(keys::PEER_VOTERS, at(controllers.port(Port::Peers)));
-        self.relays().for_each(|(listener, port)| placed.set(&keys::relay(listener), at(port)));
+            .with(keys::METRICS_LISTENER, self.bound_address(METRICS, id))
+            .with(keys::PEER_VOTERS, at(QUORUM));
+        self.relays().for_each(|(listener, _)| placed.set(&keys::relay(listener), at(listener)));
+        if is_translated(&QUORUM) {
+            placed.set(keys::PEER_LISTENER, self.bound_address(QUORUM, id));
+        }
+        if self.accepted_codes().contains(&Code::NamedUsersOnly) {
+            placed.set(keys::NAMED_USERS_ONLY, true);
+        }
         let quorum =
             [(keys::PEER_KEYSTORE, quorum_keystore(host)), (keys::PEER_TRUSTSTORE, QUORUM_AUTHORITY.to_owned())];
         let mut file = ControllerFile { properties: placed, needs: BTreeSet::new() };

@@ -3,15 +3,15 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_service::Secret;
 use broker_service::channel::keys::{
-    AUTHORIZER, CLIENT_AUTH, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS, PRINCIPAL_RULES, SET_ACL,
-    VERIFY_HOST,
+    AUTHORIZER, CLIENT_AUTH, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS, PRINCIPAL_BUILDER,
+    PRINCIPAL_RULES, SET_ACL, VERIFY_HOST,
 };
 use broker_service::channel::{BrokerSettings, Followable, OAUTHBEARER, key_at};
+use broker_service::decide::named_users::LOGIN;
 use broker_service::kerberos::GSSAPI;
 use checks::BrokerFacts;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX};
@@ -22,9 +22,6 @@ use kafka_config::{BrokerConfig, Properties, SecurityProtocol, is_secret};
 use metadata_core::metadata_version::MetadataVersion;
 
 use super::controller_file::{FURTHER_KEYSTORE, SECRETS};
-
-/// Three heartbeats of a broker in KRaft mode.
-const BROKER_SESSION_MIN: Duration = Duration::from_secs(6);
 
 const SUPER_USERS: &str = "super.users";
 
@@ -82,6 +79,7 @@ impl<'a> Draft<'a> {
         draft.add_certificates();
         draft.add_keytabs();
         draft.add_login_at_brokers();
+        draft.add_plugins();
         draft
     }
 
@@ -132,7 +130,7 @@ impl<'a> Draft<'a> {
                 || [SET_ACL, "zookeeper.session.timeout.ms", "zookeeper.ssl.client.enable"].contains(&key)
         };
         self.broker.all().filter(|(key, _)| is_copied(key)).for_each(|(key, _)| self.copy(key));
-        self.settings.set(keys::BROKER_SESSION, self.broker.zookeeper_session().max(BROKER_SESSION_MIN).as_millis());
+        self.settings.set(keys::BROKER_SESSION, self.broker.kraft_session().as_millis());
         let login = self.jaas.get("Client").and_then(|modules| modules.first());
         if login.is_some()
             || (self.known.secures_znodes() && self.broker.get("zookeeper.ssl.keystore.location").is_none())
@@ -172,13 +170,13 @@ impl<'a> Draft<'a> {
     }
 
     fn add_listeners(&mut self) {
-        let (between, for_controller) =
-            (self.inter_broker_listener(), self.broker.get("control.plane.listener.name").map(str::to_uppercase));
+        let (between, for_brokers): (_, Vec<_>) =
+            (self.inter_broker_listener(), self.known.listeners_for_controller().collect());
         let names: Vec<_> =
             self.broker.listeners().iter().filter_map(|it| Some(it.split_once("://")?.0.to_uppercase())).collect();
         let has_any_login = names.iter().any(|name| self.known.has_login_at(name));
-        self.listeners.insert(between.clone(), self.protocol_of(&between));
-        for name in names.into_iter().filter(|name| *name != between && Some(name) != for_controller.as_ref()) {
+        self.listeners = for_brokers.iter().map(|name| (name.clone(), self.protocol_of(name))).collect();
+        for name in names.into_iter().filter(|name| !for_brokers.contains(name)) {
             let protocol = self.protocol_of(&name);
             let why = if self.known.has_mtls_at(&name) {
                 "they authenticate with certificates, which a controller can't pass on".to_owned()
@@ -190,6 +188,12 @@ impl<'a> Draft<'a> {
                      to brokers.listeners"
                 )
             } else {
+                self.notes.extend(self.known.translated_address(&name).map(|address| {
+                    format!(
+                        "clients of {name} reach this broker at {address}. Unless they can reach the controllers' hosts too, add {name} to \
+                         [controllers.addresses], as in docs/cli/init.md"
+                    )
+                }));
                 self.listeners.insert(name, protocol);
                 continue;
             };
@@ -349,6 +353,49 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// The controllers can't run an authorizer or a principal builder, but must know of it, and hand it over with its settings.
+    fn add_plugins(&mut self) {
+        let with_builder: Vec<_> =
+            self.listeners.keys().filter(|it| self.known.foreign_builder_at(it).is_some()).cloned().collect();
+        if self.known.foreign_authorizer().is_none() && with_builder.is_empty() {
+            return;
+        }
+        self.copy(AUTHORIZER);
+        self.copy(PRINCIPAL_BUILDER);
+        self.listeners.clone().keys().for_each(|name| self.copy(&key_at(name, PRINCIPAL_BUILDER)));
+        // Nothing shows which of them are secret.
+        self.broker.list_plugin_keys().for_each(|key| self.copy_as_secret(key));
+        let user_at = |name: String| {
+            let kind = if with_builder.contains(&name) { LOGIN } else { "User" };
+            Some(format!("{kind}:{}", self.find_brokers_login(&name)?))
+        };
+        let users: Option<BTreeSet<_>> = self.known.listeners_for_controller().map(user_at).collect();
+        self.settings.set(keys::BROKER_USERS, Vec::from_iter(users.unwrap_or_default()).join(";"));
+        self.settings.set(keys::ADMIN_USERS, "");
+        self.notes.push(format!(
+            "the controllers can't run the brokers' authorizer or principal builder, so they serve only the users that you name in {}: \
+             see docs/plug-ins.md",
+            keys::ADMIN_USERS
+        ));
+    }
+
+    fn copy_as_secret(&mut self, key: &str) {
+        self.copy(key);
+        if let Some(value) = self.settings.get(key) {
+            self.secrets.set(key, value);
+            self.settings.remove(key);
+        }
+    }
+
+    /// The name with which the broker logs in at this listener of the others, if its configuration shows that.
+    fn find_brokers_login(&self, listener: &str) -> Option<String> {
+        match self.broker.get(MECHANISM).unwrap_or(GSSAPI) {
+            _ if !self.protocol_of(listener).sasl => None,
+            GSSAPI => self.at(listener, KERBEROS_RULES).is_none().then(|| self.keytab_login(listener).0),
+            mechanism => self.login_module(listener, mechanism)?.options.remove("username"),
+        }
+    }
+
     /// Adds the settings that the controllers must share with these brokers. Where they disagree, `check` has the operator choose.
     pub(crate) fn add_shared_settings(&mut self, brokers: &BrokerFacts, migration_mode: bool) {
         let in_file = ClusterSettings::of_file(self.broker.all());
@@ -434,7 +481,12 @@ impl<'a> Draft<'a> {
                     (&as_controller, &passwords[0]),
                     (&as_broker, &passwords[1]),
                 ];
-                LoginModule::new(jaas::PLAIN_MODULE, options.map(|(name, value)| (name, value.as_str())))
+                // A Java class has to know each of them, and only the controllers' user can be tried with it.
+                let count = options.len() - usize::from(self.settings.get(keys::ADMIN_USERS).is_some());
+                LoginModule::new(
+                    jaas::PLAIN_MODULE,
+                    options.map(|(name, value)| (name, value.as_str())).into_iter().take(count),
+                )
             }
         };
         self.settings.set(&self.own_key(MECHANISMS), "PLAIN");

@@ -1,6 +1,6 @@
 //! The folder with `zk2kraft.toml` and `secrets`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
@@ -129,7 +129,7 @@ impl MigrationFolder {
             false => self.read_or_make(QUORUM_AUTHORITY_KEY, generate_key),
         };
         let mut missing = BTreeMap::new();
-        for member @ (_, host) in file.controllers.members() {
+        for member @ (id, host) in file.controllers.members() {
             if !self.has_secret(&quorum_keystore(host)) {
                 let key = authority_key()?;
                 self.read_or_make(QUORUM_AUTHORITY, || certify_authority(&key))?;
@@ -141,7 +141,7 @@ impl MigrationFolder {
             }
             for name in file.controller_file(member, &Properties::new(), "").needs {
                 if let Some(stem) = keystore_stem(&name, host) {
-                    self.assemble_keystore(stem, host)?;
+                    self.assemble_keystore(stem, host, &file.advertised_hosts(id))?;
                 }
                 if !self.has_secret(&name) {
                     missing.extend([explain_missing(&name, host)]);
@@ -153,7 +153,7 @@ impl MigrationFolder {
 
     /// Joins a controller's key with the certificate that the operator's authority has issued, or else writes the request for that.
     /// An operator who has both already may supply the joined file.
-    fn assemble_keystore(&self, stem: &str, host: &str) -> Result<(), Failure> {
+    fn assemble_keystore(&self, stem: &str, host: &str, names: &BTreeSet<String>) -> Result<(), Failure> {
         let (keystore, certificate) = (format!("{stem}.pem"), read_if_present(&self.secret(&format!("{stem}.crt")))?);
         if certificate.is_none() && self.has_secret(&keystore) {
             return Ok(());
@@ -161,7 +161,12 @@ impl MigrationFolder {
         let key = self.read_or_make(&format!("{stem}.key"), generate_key)?;
         match certificate {
             Some(certificate) => self.write_secret(&keystore, &format!("{key}\n{certificate}")),
-            None => self.read_or_make(&format!("{stem}.csr"), || request_certificate(host, &key)).map(drop),
+            // It is made again each time, because the operator may have added an address to advertise.
+            None => {
+                let (name, names) = (format!("{stem}.csr"), Vec::from_iter(names.iter().map(String::as_str)));
+                let unmade = |why| Failure::failed(format!("secrets/{name} can't be made")).why(why);
+                self.write_secret(&name, &request_certificate(host, &names, &key).map_err(unmade)?)
+            }
         }
     }
 

@@ -11,6 +11,7 @@ use metadata_core::id::NodeId;
 use serde::Deserialize;
 use toml::Value;
 
+use super::addresses::ListenerAddresses;
 use crate::machine::is_plain;
 
 /// The usual first of a controller's ports.
@@ -44,6 +45,11 @@ pub(crate) struct Controllers {
     pub(crate) hosts: Vec<String>,
     pub(crate) first_id: u16,
     pub(crate) first_port: u16,
+    /// The host that they bind, if not their own.
+    pub(crate) listen_host: Option<String>,
+    /// The exceptions to their hosts and ports, by the name of the listener.
+    #[serde(default)]
+    pub(crate) addresses: BTreeMap<String, ListenerAddresses>,
     /// The name of their own listener, which brokers must have for it too.
     pub(crate) listener: String,
     /// Its protocol.
@@ -121,6 +127,8 @@ impl Controllers {
             hosts,
             first_id,
             first_port,
+            listen_host: None,
+            addresses: BTreeMap::new(),
             listener: listener.to_owned(),
             protocol: protocol.to_string(),
             // Kafka's controllers stay in these places, so they are not named after us.
@@ -239,10 +247,7 @@ impl MigrationFile {
             }
         }
         if self.accepted_codes().len() < self.accept.len() {
-            return Err(format!(
-                "accept: it can only name {}, each once",
-                Code::ACCEPTABLE.map(Code::name).join(" and ")
-            ));
+            return Err(format!("accept: it can only name {}, each once", Code::ACCEPTABLE.map(Code::name).join(", ")));
         }
         if !self.reach.contains("{host}") {
             return Err("reach: it must contain {host}, as in \"ssh {host} sudo\"".to_owned());
@@ -264,6 +269,7 @@ impl MigrationFile {
         {
             protocol.parse::<SecurityProtocol>().map_err(|why| format!("{key}: {why}"))?;
         }
+        self.validate_addresses()?;
         match self.settings.iter().find(|(_, value)| value.is_table() || value.is_array()) {
             Some((key, _)) => Err(format!(
                 "settings: put the whole key in quotation marks, and give it one value: \"{key}...\" = \"VALUE\""

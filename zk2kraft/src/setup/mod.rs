@@ -4,6 +4,7 @@
 //! - `broker_machine` reads how a broker is configured, and `draft` concludes what the controllers need. `certificates` makes theirs;
 //! - `folder` keeps all this on disk, and `whole` is the [`Setup`] that other verbs work with.
 
+mod addresses;
 mod broker_machine;
 mod certificates;
 mod controller_file;
@@ -12,6 +13,7 @@ mod folder;
 mod migration_file;
 mod whole;
 
+pub(crate) use self::addresses::QUORUM;
 pub(crate) use self::broker_machine::BrokerMachine;
 pub(crate) use self::draft::Draft;
 pub(crate) use self::folder::{FILE_NAME, MigrationFolder};

@@ -70,9 +70,10 @@ impl Admin {
         Ok(DeleteAclsResponse::default().with_filter_results(results.collect()))
     }
 
-    /// Without an authorizer, entries would have no effect, so creating them is refused.
+    /// Without one of Kafka's authorizers, entries in the log would have no effect: a right would seem revoked, and stay.
     pub(super) fn has_authorizer(&self) -> Result<(), KafkaError> {
-        if self.options.authorizer.is_some() { Ok(()) } else { Err(KafkaError::SecurityDisabled) }
+        let are_applied = self.options.authorizer.is_some() && !self.options.named_users.has_foreign_authorizer;
+        if are_applied { Ok(()) } else { Err(KafkaError::SecurityDisabled) }
     }
 }
 

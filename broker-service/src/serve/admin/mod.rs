@@ -36,6 +36,7 @@ use crate::decide::authorize::{Action, Authorizer, Operation};
 use crate::decide::create_topics::TopicDefaults;
 use crate::decide::elections::ClusterFitness;
 use crate::decide::features::Direction;
+use crate::decide::named_users::NamedUsers;
 use crate::decide::tokens::{EXPIRY_CHECK_DEFAULT, TokenSettings, sweep};
 use crate::decide::{Decided, features};
 use crate::error::{KafkaError, Refused};
@@ -50,6 +51,8 @@ const TOLD_WITHIN: Duration = Duration::from_secs(1);
 pub struct AdminOptions {
     /// Authorization by the access control entries in the log: `authorizer.class.name`. `None` allows everything.
     pub authorizer: Option<Authorizer>,
+    /// Whom it serves where a Java class would decide. It takes precedence over `authorizer`.
+    pub named_users: NamedUsers,
     /// The settings for delegation tokens; `None` disables them.
     pub tokens: Option<TokenSettings>,
     /// Defaults for topics that are created without these values.
@@ -78,6 +81,7 @@ impl Default for AdminOptions {
     fn default() -> Self {
         Self {
             authorizer: None,
+            named_users: NamedUsers::default(),
             tokens: None,
             topics: TopicDefaults::default(),
             controllers: BTreeSet::new(),
@@ -125,6 +129,9 @@ impl Admin {
 
     /// As [`Self::may`], for a question whose answer does not refuse a request.
     pub(super) fn allows(&self, caller: &Caller, action: &Action<'_>) -> bool {
+        if let Some(allows) = self.options.named_users.allows(&caller.principal, action) {
+            return allows;
+        }
         let Some(authorizer) = &self.options.authorizer else { return true };
         authorizer.allows(self.log.image().acls(), &caller.principal, caller.address.ip(), action)
     }

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `inter.broker.protocol.version` below 3.0 | it takes producer ids from ZooKeeper, and the log assigns the same
 //! ones: messages are mistaken for duplicates, and dropped |
-//! | `control.plane.listener.name` | it looks for its controller there, and finds none: no ISR grows, and no producer
+//! | `control.plane.listener.name`, without a relay | it looks for its controller there, and finds none: no ISR grows, and no producer
 //! gets an id |
 //! | another `inter.broker.listener.name` than the controllers | the same |
 //! | a listener with another protocol than the controllers' configuration says | the same with TLS; with SASL, clients
@@ -13,11 +13,11 @@
 //! certificate can't be passed on, so the broker is refused |
 //! | `listener.name.NAME.ssl.client.auth` at a listener with SASL, and the controllers ask for no certificates there | a
 //! password alone would be enough at a controller |
-//! | a SASL mechanism between brokers, or a `principal.builder.class`, that is not Kafka's own | a controller can't
-//! determine the authenticated user |
+//! | a SASL mechanism between brokers that is not Kafka's own | a controller can't determine the authenticated user |
+//! | a `principal.builder.class` that the controllers' file lacks | clients are taken for other users |
 //! | Kerberos at a listener, and the controllers have no keytab there, or other rules for names | brokers and clients
 //! are refused, or are taken for other users |
-//! | an authorizer with its own rules | a controller lets clients do what a broker would deny |
+//! | an authorizer with its own rules that the controllers' file lacks | a controller lets clients do what a broker would deny |
 //! | `zookeeper.set.acl`, but the controllers lack it | every client of ZooKeeper can change what the controllers
 //! create there |
 //! | a limit of 0 connections for some hosts, and the controllers admit them | such a host reaches the cluster through a
@@ -35,7 +35,7 @@ use broker_service::channel::keys::{
     AUTHORIZER, CLIENT_AUTH, CONTROL_PLANE, MECHANISM, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_MAP,
     PROTOCOL_VERSION, SET_ACL, TIERED,
 };
-use broker_service::channel::{BrokerSettings, KNOWN_AUTHORIZERS, OAUTHBEARER, SaslMechanism, key_at};
+use broker_service::channel::{BrokerSettings, OAUTHBEARER, SaslMechanism, key_at};
 use broker_service::kerberos::GSSAPI;
 use kafka_config::SecurityProtocol;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES, parse_address};
@@ -43,8 +43,6 @@ use kafka_config::controller_config::keys::relay;
 use metadata_core::shell_command;
 
 use crate::{BrokerMode, Code, ControllerFacts, Facts, Finding, Procedure};
-
-const DEFAULT_BUILDER: &str = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
 
 /// Enough for three listeners with 1,000 connections each, which is the default, and for the controller itself.
 const RELAYED_CONNECTIONS_MAX: u32 = 4_000;
@@ -116,7 +114,8 @@ fn with_relay_for(broker: &BrokerSettings, controllers: &ControllerFacts) -> Con
     let mut assumed = controllers.clone();
     if assumed.relays.is_empty() && assumed.procedure == Procedure::OneRestart {
         let between = controllers.inter_broker_listener.clone().unwrap_or_else(|| broker.inter_broker_listener());
-        assumed.relays.insert(between.clone(), controllers.protocol_at(&between));
+        let listeners = [between].into_iter().chain(broker.get(CONTROL_PLANE).map(str::to_uppercase));
+        assumed.relays.extend(listeners.map(|name| (name.clone(), controllers.protocol_at(&name))));
     }
     assumed
 }
@@ -135,11 +134,13 @@ fn protocol_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Faul
     })
 }
 
-fn control_plane_listener(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Fault> {
-    let listener = broker.get(CONTROL_PLANE)?;
+fn control_plane_listener(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+    let listener =
+        broker.get(CONTROL_PLANE).map(str::to_uppercase).filter(|it| !controllers.relays.contains_key(it))?;
     let cause = format!("{CONTROL_PLANE} is {listener}, and there is no controller at that listener");
     let remedy = format!(
-        "remove that line on every broker in one rolling restart, but keep {listener} among the listeners until the last broker is done"
+        "add {listener} to brokers.listeners in zk2kraft.toml, or {} to the controllers' configuration file",
+        relay(&listener)
     );
     Some((cause, remedy))
 }
@@ -172,34 +173,37 @@ pub(super) fn other_protocol_at(listener: &str, ours: SecurityProtocol, theirs: 
     })
 }
 
-/// At the listener between brokers a controller can check certificates itself, if it does so as the brokers do.
+/// Where brokers look for it, a controller can check certificates itself, if it does so as the brokers do.
 fn certificates_alone(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
-    let between = broker.inter_broker_listener();
-    match (broker.certificates(&between), controllers.file.certificates(&between)) {
-        (Some((auth, rules)), ours) if ours != Some((auth.clone(), rules)) => {
-            let settings = format!("{CLIENT_AUTH}={auth} and {PRINCIPAL_RULES}={rules}");
-            let cause = format!(
-                "listener {between} authenticates brokers with mTLS only, with {settings}, but the controllers would not"
-            );
-            let remedy = format!(
-                "write {settings} into the controllers' configuration file, and name the brokers' authorities in ssl.truststore.location"
-            );
-            return Some((cause, remedy));
-        }
-        (None, Some((auth, _))) if broker.protocol_of(&between).is_some_and(|it| it.tls && !it.sasl) => {
-            let cause =
-                format!("listener {between} asks for no certificates, but the controllers have {CLIENT_AUTH}={auth}");
-            let remedy =
-                format!("write {}=none into the controllers' configuration file", key_at(&between, CLIENT_AUTH));
-            return Some((cause, remedy));
-        }
-        _ => {}
+    let for_brokers: Vec<_> = broker.listeners_for_controller().collect();
+    let for_clients = || {
+        let listener = controllers.relays.keys().find(|it| !for_brokers.contains(it) && broker.has_mtls_at(it))?;
+        let cause = format!(
+            "listener {listener} authenticates clients with mTLS only ({CLIENT_AUTH}), and a controller can't pass certificates on"
+        );
+        Some((cause, format!("remove {}, and restart the first broker right after the takeover", relay(listener))))
+    };
+    for_brokers.iter().find_map(|listener| other_certificates_at(listener, broker, controllers)).or_else(for_clients)
+}
+
+fn other_certificates_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+    let [auth_key, rules_key] = [CLIENT_AUTH, PRINCIPAL_RULES].map(|setting| key_at(listener, setting));
+    match (broker.certificates(listener), controllers.file.certificates(listener)) {
+        (Some((auth, rules)), ours) if ours != Some((auth.clone(), rules)) => Some((
+            format!(
+                "listener {listener} authenticates brokers with mTLS only, but the controllers would not do so in the same way"
+            ),
+            format!(
+                "write {auth_key}={auth} and {rules_key}={rules} into the controllers' configuration file, and name the brokers' \
+                 authorities in ssl.truststore.location"
+            ),
+        )),
+        (None, Some((auth, _))) if broker.protocol_of(listener).is_some_and(|it| it.tls && !it.sasl) => Some((
+            format!("listener {listener} asks for no certificates, but the controllers have {CLIENT_AUTH}={auth}"),
+            format!("write {auth_key}=none into the controllers' configuration file"),
+        )),
+        _ => None,
     }
-    let listener = controllers.relays.keys().find(|it| **it != between && broker.certificates(it).is_some())?;
-    let cause = format!(
-        "listener {listener} authenticates clients with mTLS only ({CLIENT_AUTH}), and a controller can't pass certificates on"
-    );
-    Some((cause, without_clients_of(listener)))
 }
 
 /// A controller shows its own certificate to the broker that checks a client's SASL login, so it must check the client's.
@@ -227,29 +231,22 @@ fn mechanism_unknown(broker: &BrokerSettings) -> Option<Fault> {
     Some((cause, MIGRATION_MODE.to_owned()))
 }
 
-/// A controller would give the users other names than the broker does, and with them other rights.
+/// A controller would take a client for the user with the name of its login, who may be another one, with other rights.
 fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
-    let between = broker.inter_broker_listener();
-    // A builder can also name clients that don't log in, for example by their address, and an authorizer goes by that name.
-    let names_matter = |it: &&String| broker.get(AUTHORIZER).is_some() || broker.has_login_at(it);
-    [&between].into_iter().chain(controllers.relays.keys()).filter(names_matter).find_map(|listener| {
-        let class = broker.at(listener, PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER)?;
-        let cause = format!(
-            "{PRINCIPAL_BUILDER} is {class} at listener {listener}, so a controller can't name its users in the same way"
-        );
-        Some((cause, if *listener == between { MIGRATION_MODE.to_owned() } else { without_clients_of(listener) }))
+    controllers.relays.keys().find_map(|listener| {
+        let class = broker.foreign_builder_at(listener).filter(|it| controllers.file.at(listener, PRINCIPAL_BUILDER) != Some(it))?;
+        let cause = format!("{PRINCIPAL_BUILDER} is {class} at listener {listener}, but not at the controllers");
+        Some((cause, format!("write {PRINCIPAL_BUILDER}={class} into the controllers' configuration file, with the listener's prefix if the brokers have one")))
     })
 }
 
-fn without_clients_of(listener: &str) -> String {
-    format!("remove {}, and restart the first broker right after the takeover", relay(listener))
-}
-
-fn authorizer_unknown(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Fault> {
-    let class = broker.get(AUTHORIZER).filter(|class| !KNOWN_AUTHORIZERS.contains(class))?;
-    let cause = format!("{AUTHORIZER} is {class}, which does not use Kafka's access control entries");
-    let remedy = "migrate with Apache Kafka's own controllers, which can load that class: see docs/companion.md";
-    Some((cause, remedy.to_owned()))
+fn authorizer_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+    let class = broker.foreign_authorizer().filter(|class| controllers.file.foreign_authorizer() != Some(class))?;
+    let cause = format!("{AUTHORIZER} is {class}, and the controllers would let clients do what it may refuse");
+    Some((
+        cause,
+        format!("write {AUTHORIZER}={class} into the controllers' configuration file, as `zk2kraft init` does"),
+    ))
 }
 
 fn znodes_open(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {

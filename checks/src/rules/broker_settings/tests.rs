@@ -1,3 +1,4 @@
+use broker_service::channel::KNOWN_AUTHORIZERS;
 use broker_service::channel::keys::{BETWEEN_BROKERS, MECHANISMS};
 use metadata_core::id::NodeId;
 
@@ -65,6 +66,8 @@ fn each_setting_that_stands_in_the_way_is_named_and_no_other() {
     let both = ControllerFacts { file, ..sasl_ssl.clone() };
     let file = BrokerSettings::of([("zk2kraft.brokers.max.connections.per.ip.overrides", "a:0")]);
     let banning = ControllerFacts { file, ..plain.clone() };
+    let file = BrokerSettings::of([(AUTHORIZER, "a.Rules"), (PRINCIPAL_BUILDER, "a.Own")]);
+    let with_classes = ControllerFacts { file, ..plain.clone() };
     let [own, acl] = KNOWN_AUTHORIZERS;
     let rows: &[(&str, Settings<'_>, &ControllerFacts, Expected)] = &[
         ("PLAINTEXT", &[], &plain, &[]),
@@ -73,6 +76,15 @@ fn each_setting_that_stands_in_the_way_is_named_and_no_other() {
         ("PLAINTEXT", &[(PROTOCOL_VERSION, "2.8-IV1")], &plain, &[(Code::BrokerProtocol, "2.8-IV1")]),
         ("PLAINTEXT", &[(PROTOCOL_VERSION, "0.10.2")], &plain, &[(Code::BrokerProtocol, "0.10.2")]),
         ("PLAINTEXT", &[(CONTROL_PLANE, "CTL")], &plain, &[(Code::ControlPlaneListener, "CTL")]),
+        ("PLAINTEXT", &[(CONTROL_PLANE, "out")], &clients_too, &[]),
+        (
+            "PLAINTEXT",
+            &[(CONTROL_PLANE, "out"), (CLIENT_AUTH, "required")],
+            &clients_too,
+            &[(Code::BrokerLogin, "out.ssl.client.auth=required")],
+        ),
+        ("PLAINTEXT", &[(AUTHORIZER, "a.Rules"), (PRINCIPAL_BUILDER, "a.Own")], &with_classes, &[]),
+        ("PLAINTEXT", &[(AUTHORIZER, "a.Other")], &with_classes, &[(Code::AuthorizerUnknown, "a.Other")]),
         (
             "PLAINTEXT",
             &[(BETWEEN_BROKERS, "out")],
@@ -109,7 +121,7 @@ fn each_setting_that_stands_in_the_way_is_named_and_no_other() {
             "SSL",
             &[(CLIENT_AUTH, "required"), (PRINCIPAL_BUILDER, "a.Own")],
             &mutual,
-            &[(Code::BrokerLogin, "migration-mode.md")],
+            &[(Code::BrokerLogin, "write principal.builder.class=a.Own")],
         ),
         (
             "SASL_PLAINTEXT",
@@ -117,7 +129,15 @@ fn each_setting_that_stands_in_the_way_is_named_and_no_other() {
             &sasl,
             &[(Code::BrokerLogin, "a.Own")],
         ),
-        ("SASL_PLAINTEXT", &[(MECHANISM, "PLAIN"), (PRINCIPAL_BUILDER, DEFAULT_BUILDER)], &sasl, &[]),
+        (
+            "SASL_PLAINTEXT",
+            &[
+                (MECHANISM, "PLAIN"),
+                (PRINCIPAL_BUILDER, "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"),
+            ],
+            &sasl,
+            &[],
+        ),
         ("SASL_PLAINTEXT", &[(MECHANISM, "PLAIN"), ("listener.name.out.principal.builder.class", "a.Own")], &sasl, &[]),
         ("PLAINTEXT", &[(PRINCIPAL_BUILDER, "a.Own")], &plain, &[]),
         (

@@ -118,6 +118,8 @@ impl Controllers {
         let advertised =
             |id: NodeId| AdvertisedListener { listener: "CONTROLLER".into(), host: host_of(id.0), port: QUORUM_PORT };
         let among = ListenerAmongBrokers {
+            bound_address: None,
+            has_foreign_builder: false,
             endpoint: Endpoint { host: host_of(id.0), port: PORT, security_protocol: 0 },
             security: ListenerSecurity::default(),
             by_certificate: false,

@@ -34,6 +34,16 @@ fn shapes() -> Vec<(String, String)> {
                 jaas::PLAIN_MODULE
             ),
         ),
+        (two("IN:PLAINTEXT,OUT:SSL", &format!("{stores}control.plane.listener.name=OUT\nssl.client.auth=required")), String::new()),
+        (two("IN:SASL_SSL,OUT:SASL_SSL", &format!("{stores}control.plane.listener.name=OUT")), format!("KafkaServer {{ {kerberos} }};")),
+        (
+            two("IN:SASL_PLAINTEXT,OUT:SASL_PLAINTEXT", &format!("authorizer.class.name=a.Rules\nrules.bearer=hunter2\n{scram}")),
+            format!("KafkaServer {{ {SCRAM} }};"),
+        ),
+        (
+            two("IN:SASL_PLAINTEXT,OUT:SASL_PLAINTEXT", &format!("{ACLS}principal.builder.class=a.Names\n{scram}")),
+            format!("KafkaServer {{ {SCRAM} }};"),
+        ),
         (two("IN:SSL,OUT:SSL", &format!("{ACLS}{stores}ssl.client.auth=required\nssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/")), String::new()),
         (two("IN:SASL_SSL,OUT:PLAINTEXT", &format!("{ACLS}{stores}sasl.kerberos.principal.to.local.rules=RULE:[2:$1]")), format!("KafkaServer {{ {kerberos} }};")),
     ]
@@ -65,6 +75,7 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
         file.brokers.inter_broker_listener = draft.inter_broker_listener();
         file.brokers.listeners = draft.listeners.iter().map(|(name, it)| (name.clone(), it.to_string())).collect();
         file.set_settings(&draft.settings);
+        file.accept = vec![Code::NamedUsersOnly.name().to_owned()];
         assert!(!file.text().contains(PASSWORD) && !draft.secrets.text().contains("other-secret"), "{}", file.text());
 
         let folder = tempfile::tempdir().unwrap();

@@ -1,0 +1,40 @@
+//! The service at a relay for a listener whose clients the brokers name with a principal builder of their own.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use super::BrokerService;
+use super::failed::failed;
+use crate::decide::named_users::as_login;
+use crate::error::KafkaError;
+use crate::wire::{Ban, Caller, Request, Response, Service};
+
+/// Takes no client for the user of the same name, because the builder may give that name to another client.
+pub(super) struct LoginService(pub(super) Arc<BrokerService>);
+
+fn by_login(caller: &Caller) -> Caller {
+    Caller { principal: as_login(&caller.principal), ..caller.clone() }
+}
+
+#[async_trait]
+impl Service for LoginService {
+    async fn answer(&self, caller: &Caller, request: Request, version: i16) -> Response {
+        match request {
+            // It needs no right, and a broker would take the token's owner for the user of that name.
+            Request::CreateDelegationToken(_) => {
+                failed(&request, KafkaError::DelegationTokenRequestNotAllowed, version)
+            }
+            request => self.0.answer(&by_login(caller), request, version).await,
+        }
+    }
+
+    fn has_cluster_action(&self, caller: &Caller) -> bool {
+        self.0.has_cluster_action(&by_login(caller))
+    }
+
+    async fn find_ban(&self, address: IpAddr, is_among_brokers: bool) -> Option<Ban> {
+        self.0.find_ban(address, is_among_brokers).await
+    }
+}

@@ -1,0 +1,103 @@
+//! Rules for an authorizer or a principal builder that is not Kafka's own (`docs/plug-ins.md`).
+
+use broker_service::channel::BrokerSettings;
+use kafka_config::controller_config::keys;
+
+use crate::{Code, Facts, Finding, Procedure, Subject};
+
+/// The brokers' settings, and the controllers' own, which stand for them while no broker was asked.
+fn list_settings(Facts { brokers, controllers, .. }: &Facts) -> impl Iterator<Item = BrokerSettings> {
+    brokers.known_settings().map(|(_, _, settings)| settings).chain([controllers.file.clone()])
+}
+
+fn subject(class: &str) -> Subject {
+    Subject::Other(format!("class {class}"))
+}
+
+pub(super) fn unaccepted_classes(facts: &Facts) -> Vec<Finding> {
+    let controllers = &facts.controllers;
+    if controllers.accepts_named_users {
+        return Vec::new();
+    }
+    let remedy = format!(
+        "list those who need that, and whom the class allows everything, in {}; then write accept = [\"{}\"] into zk2kraft.toml, or \
+         {}=true into a controller's own file",
+        keys::ADMIN_USERS,
+        Code::NamedUsersOnly.name(),
+        keys::NAMED_USERS_ONLY
+    );
+    let of_authorizer = "the controllers can't run this authorizer, so until the hand-over they create and delete topics, and change \
+                         other metadata, only for named users; brokers in KRaft mode create no topic automatically for others, and change no ACL";
+    let of_builder = "the controllers can't run this principal builder, so until the last broker is restarted a client that asks them \
+                      directly, as for a new topic, is refused unless its login is named, as Login:NAME";
+    let mut found = Vec::new();
+    for settings in list_settings(facts) {
+        let relays = settings.listeners_for_controller().chain(controllers.relays.keys().cloned());
+        let relays = relays.filter(|_| controllers.procedure == Procedure::OneRestart);
+        let builders = relays.filter_map(|name| Some((settings.foreign_builder_at(&name)?, of_builder)));
+        let classes = settings.foreign_authorizer().map(|class| (class, of_authorizer)).into_iter().chain(builders);
+        found.extend(classes.map(|(class, cause)| Finding::new(Code::NamedUsersOnly, subject(class), cause, &remedy)));
+    }
+    found
+}
+
+/// The proof would fail without them, but only after the claim.
+pub(super) fn missing_broker_users(facts: &Facts) -> Vec<Finding> {
+    if facts.controllers.names_broker_users || facts.controllers.procedure != Procedure::OneRestart {
+        return Vec::new();
+    }
+    let finding = |settings: BrokerSettings| {
+        let builder = settings.listeners_for_controller().find_map(|name| settings.foreign_builder_at(&name));
+        let kind = if builder.is_some() { "Login" } else { "User" };
+        let remedy = format!(
+            "name the users as which they log in at each other in {}, as {kind}:NAME;{kind}:OTHER. If they don't log in, that is \
+             {kind}:ANONYMOUS, and every client that reaches the controllers' relays without a login can then act as a broker",
+            keys::BROKER_USERS
+        );
+        let cause = "the controllers can't ask it who is a broker, so they would refuse the brokers' requests";
+        Some(Finding::new(Code::BrokerUsersMissing, subject(settings.foreign_authorizer().or(builder)?), cause, remedy))
+    };
+    list_settings(facts).filter_map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use broker_service::channel::keys::{AUTHORIZER, PRINCIPAL_BUILDER};
+    use kafka_config::SecurityProtocol;
+    use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
+    use metadata_core::id::NodeId;
+
+    use super::*;
+    use crate::{Stage, check};
+
+    #[test]
+    fn a_foreign_class_needs_the_operators_word_and_the_brokers_users() {
+        use Procedure::{MigrationMode, OneRestart};
+        let (kafkas, for_clients) =
+            ((AUTHORIZER, STANDARD_AUTHORIZER), ("listener.name.out.principal.builder.class", "a.B"));
+        for (settings, procedure, expected) in [
+            (&[kafkas][..], OneRestart, [false, false]),
+            (&[(AUTHORIZER, "a.B")], OneRestart, [true, true]),
+            (&[(AUTHORIZER, "a.B")], MigrationMode, [true, false]),
+            (&[(PRINCIPAL_BUILDER, "a.B")], OneRestart, [false, false]),
+            (&[kafkas, (PRINCIPAL_BUILDER, "a.B")], OneRestart, [true, true]),
+            (&[kafkas, (PRINCIPAL_BUILDER, "a.B")], MigrationMode, [false, false]),
+            (&[kafkas, for_clients], OneRestart, [true, false]),
+        ] {
+            let (mut of_broker, mut of_file) = (Facts::default(), Facts::default());
+            of_broker.brokers.settings.insert(NodeId(1), BrokerSettings::of(settings.iter().copied()));
+            of_file.controllers.file = BrokerSettings::of(settings.iter().copied());
+            for mut facts in [of_broker, of_file] {
+                facts.controllers.procedure = procedure;
+                facts.controllers.relays.insert("OUT".into(), SecurityProtocol::PLAINTEXT);
+                let find = |facts: &Facts| {
+                    let found = check(Stage::Takeover, facts);
+                    [Code::NamedUsersOnly, Code::BrokerUsersMissing].map(|code| found.iter().any(|it| it.code == code))
+                };
+                assert_eq!(find(&facts), expected, "{settings:?}, {procedure:?}");
+                (facts.controllers.accepts_named_users, facts.controllers.names_broker_users) = (true, true);
+                assert_eq!(find(&facts), [false, false]);
+            }
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Tries Kafka's controller with an authorizer or a principal builder that is not Kafka's own. The classes have only ever run in brokers,
+//! and have never met the user of the controllers' listener. If they refused it after the hand-over, the cluster would have no controller.
+
+use broker_service::channel::BrokerSettings;
+use broker_service::settings::ListenerSettings;
+use checks::MachineFault;
+use kafka_config::controller_config::keys;
+use kafka_config::kraft_mode::PROTOCOL_MAP;
+use kafka_config::{Properties, SecurityProtocol};
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
+
+use crate::machine::{ScriptOutput, encode};
+
+/// A trial with the file of Kafka's controller.
+pub(super) struct PluginTrial<'a> {
+    file: &'a Properties,
+    listener: &'a str,
+    login: ListenerSettings,
+}
+
+impl<'a> PluginTrial<'a> {
+    /// `None` if the file has no such class.
+    pub(super) fn of(file: &'a Properties) -> Option<Self> {
+        let (settings, listener) = (BrokerSettings::of(file.iter()), file.get(keys::LISTENER_NAMES)?);
+        settings.foreign_authorizer().or(settings.foreign_builder_at(listener))?;
+        Some(Self { file, listener, login: ListenerSettings::read(file, listener).unwrap_or_default() })
+    }
+
+    /// The trial has no TLS, because the certificates may not be on the machine yet.
+    ///
+    /// # Errors
+    /// The controllers log in with a keytab or a certificate, which may not be there either.
+    pub(super) fn command(&self) -> Result<ShellCommand, MachineFault> {
+        let sasl = self.login.users.is_some();
+        if !sasl && BrokerSettings::of(self.file.iter()).has_login_at(self.listener) {
+            let what = "whether the authorizer and the principal builder accept the user of Kafka's controllers";
+            return Err(MachineFault::NotChecked(what.to_owned()));
+        }
+        let protocols = format!("{}:{}", self.listener, SecurityProtocol { tls: false, sasl });
+        let file = self.file.clone().with(PROTOCOL_MAP, protocols);
+        Ok(shell_command!("try_kafka_controller {} {}", encode(file.text()), self.listener))
+    }
+
+    pub(super) fn judge(&self, output: &ScriptOutput) -> Option<MachineFault> {
+        (!output.has("registered")).then(|| MachineFault::PluginTrialFailed {
+            user: self.login.login.clone().unwrap_or_else(|| "ANONYMOUS".to_owned()),
+            why: find_reason(&output.text("errors")).to_owned(),
+        })
+    }
+}
+
+/// The deepest cause, or else the first exception: those that follow are about the shutdown.
+fn find_reason(errors: &str) -> &str {
+    let cause = errors.lines().filter_map(|line| line.strip_prefix("Caused by: ")).next_back();
+    match errors.contains("ClusterAuthorizationException") {
+        true => "it was refused ClusterAction on the cluster",
+        false => cause.or_else(|| errors.lines().next()).unwrap_or("it has not registered itself within a minute"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_foreign_classes_are_tried_and_a_login_that_can_not_be_is_reported() {
+        let mtls = "listener.security.protocol.map=C:SSL\nssl.client.auth=required\n";
+        for (lines, expected) in [
+            ("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", None),
+            ("authorizer.class.name=a.B", Some(true)),
+            (&format!("{mtls}principal.builder.class=a.B"), Some(false)),
+        ] {
+            let file = Properties::parse(&format!("controller.listener.names=C\n{lines}")).unwrap();
+            assert_eq!(PluginTrial::of(&file).map(|it| it.command().is_ok()), expected, "{lines}");
+        }
+    }
+}
