@@ -17,6 +17,7 @@
 pub mod address_limits;
 mod broker_config;
 pub mod cluster_settings;
+pub mod container;
 pub mod controller_config;
 pub mod definitions;
 mod error;

@@ -4,6 +4,7 @@
 //! - [`changed_defaults`]: settings whose default has changed, and the lines that keep the old one;
 //! - [`BrokerConfig::as_broker`] and [`BrokerConfig::as_controller`]: whole configurations, for a cluster that is
 //!   stopped while it is converted to KRaft; the next two build on them;
+//! - [`BrokerConfig::as_combined_node`]: the same for a broker that becomes a controller too;
 //! - [`in_kraft_mode`]: a broker's configuration when controllers are running already and theirs shows how to reach
 //!   them;
 //! - [`needed_at_start`]: dynamic configs that a broker must also have in its file;
@@ -13,6 +14,7 @@
 
 mod at_start;
 pub mod changed_defaults;
+mod combined;
 pub mod in_metadata;
 mod oauth;
 mod plugins;
@@ -26,6 +28,7 @@ use std::path::PathBuf;
 use metadata_core::id::NodeId;
 
 pub use self::at_start::needed_at_start;
+pub use self::combined::propose_voters;
 pub use self::oauth::allowed_urls_option;
 pub use self::plugins::{PluginClass, list_appenders, list_login_modules, list_plugins};
 pub use self::release::{KafkaRelease, TargetRelease};

@@ -20,7 +20,7 @@ use crate::disk::{Disk, During};
 pub const BACKUP: &str = "meta.properties.zk-backup";
 
 /// Kafka's name for the file with the topic's id.
-const PARTITION_METADATA: &str = "partition.metadata";
+pub(super) const PARTITION_METADATA: &str = "partition.metadata";
 
 /// Kafka's suffixes for logs that are no longer in use, or not yet (`LocalLog.scala`, `UnifiedLog.scala`).
 const MARKS: [&str; 3] = ["-delete", "-future", "-stray"];
@@ -182,7 +182,7 @@ pub fn convert(dir: &Path, node_id: NodeId, cluster_id: &str, directory_id: Dire
     let disk = Disk::default();
     let path = dir.join(META_PROPERTIES);
     let _lock = DirectoryLock::take(dir)?;
-    let Some((version, found)) = MetaProperties::read_versioned(&path)? else {
+    let Some((version, mut found)) = MetaProperties::read_versioned(&path)? else {
         if BrokerDir::look(dir)?.is_unused() {
             let cluster_id = cluster_id.to_owned();
             return MetaProperties { node_id, cluster_id, directory_id: Some(directory_id) }.write(&disk, &path);
@@ -190,6 +190,9 @@ pub fn convert(dir: &Path, node_id: NodeId, cluster_id: &str, directory_id: Dire
         let message = format!("{} was used, and has no meta.properties that says by whom", dir.display());
         return Err(Error::not_applied(ErrorKind::Invalid, message));
     };
+    if found.cluster_id.is_empty() {
+        cluster_id.clone_into(&mut found.cluster_id);
+    }
     found.expect(&path, node_id, cluster_id)?;
     if version == MetaPropertiesVersion::V1 && found.directory_id.is_some() {
         return Ok(());

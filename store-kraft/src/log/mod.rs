@@ -16,6 +16,7 @@
 //! file that doesn't exist can't contradict the log.
 
 mod broker_dir;
+mod combined;
 pub(crate) mod damage;
 mod dump;
 pub(crate) mod epochs;
@@ -30,6 +31,9 @@ mod whole;
 pub(crate) mod writer;
 
 pub use broker_dir::{BACKUP, BrokerDir, ReplicaDir, convert, is_metadata_log, write_topic_id};
+pub use combined::{
+    is_metadata_log_used, remove_metadata_log, remove_topic_id, restore_meta_properties, write_metadata_log,
+};
 pub use damage::Damage;
 pub use dump::{Dump, DumpItem, DumpedBatch, DumpedRecord, RecordContent, UnknownRecord, Unreadable};
 pub use layout::SnapshotId;

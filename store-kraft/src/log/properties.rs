@@ -24,7 +24,7 @@ pub struct MetaProperties {
     /// The node that the directory belongs to.
     pub node_id: NodeId,
     /// The cluster's id, which is any non-empty text. During a migration it is the same as in ZooKeeper's
-    /// `/cluster/id`.
+    /// `/cluster/id`. It is empty if a broker before Kafka 2.4 has written the file.
     pub cluster_id: String,
     /// The directory's own id. It is only missing in files of old Kafka versions.
     pub directory_id: Option<DirectoryId>,
@@ -70,10 +70,11 @@ impl MetaProperties {
         let node_id = required(node_key)?;
         let node_id = node_id.parse().ok().filter(|id| *id >= 0);
         let node_id = NodeId(node_id.ok_or_else(|| format!("{node_key} is not a node id"))?);
-        let cluster_id = required("cluster.id")?.to_owned();
-        if cluster_id.is_empty() {
-            return Err("cluster.id is empty".to_owned());
-        }
+        let cluster_id = match required("cluster.id") {
+            Err(_) if version == MetaPropertiesVersion::V0 => String::new(),
+            Ok("") => return Err("cluster.id is empty".to_owned()),
+            other => other?.to_owned(),
+        };
         let directory_id = match values.get("directory.id") {
             None => None,
             Some(text) => {

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::Position;
 use metadata_core::image::MetadataImage;
+use metadata_core::metadata_version::MetadataVersion;
 
 use super::layout::{
     BOOTSTRAP_CHECKPOINT, Layout, META_PROPERTIES, PARTITION_DIR, SnapshotId, content, finished_name,
@@ -84,13 +85,7 @@ pub fn write_whole(dir: &Path, properties: &MetaProperties, image: &MetadataImag
 
 fn write_on(disk: &Disk, dir: &Path, properties: &MetaProperties, image: &MetadataImage) -> Result<()> {
     let refuse = |message: String| Err(Error::not_applied(ErrorKind::Invalid, message));
-    let position = image.position();
-    if position.epoch.0 < 1 || position.end_offset.0 < 1 {
-        return refuse(format!("a snapshot at {position} is that of an empty log, which Kafka would not read"));
-    }
-    let Some(version) = image.features().metadata_version() else {
-        return refuse("the metadata has no metadata version".to_owned());
-    };
+    let version = check_image(image)?;
     disk.create_dir(dir)?;
     let layout = Layout::new(dir);
     let _lock = DirectoryLock::acquire(&layout.lock())?;
@@ -105,6 +100,21 @@ fn write_on(disk: &Disk, dir: &Path, properties: &MetaProperties, image: &Metada
     file.write_at(properties.to_text().as_bytes(), 0)?;
     file.sync()?;
     disk.sync_dir(dir)?;
+    write_log(disk, &layout, image, version)?;
+    Ok(disk.rename(&begun, &layout.meta_properties())?)
+}
+
+/// The metadata version of an image that a log can begin with.
+pub(super) fn check_image(image: &MetadataImage) -> Result<MetadataVersion> {
+    let (position, refuse) = (image.position(), |message: String| Error::not_applied(ErrorKind::Invalid, message));
+    if position.epoch.0 < 1 || position.end_offset.0 < 1 {
+        return Err(refuse(format!("a snapshot at {position} is that of an empty log, which Kafka would not read")));
+    }
+    image.features().metadata_version().ok_or_else(|| refuse("the metadata has no metadata version".to_owned()))
+}
+
+/// Writes all files but `meta.properties`, and reads the snapshot back.
+pub(super) fn write_log(disk: &Disk, layout: &Layout, image: &MetadataImage, version: MetadataVersion) -> Result<()> {
     disk.create_dir(&layout.partition())?;
     disk.replace(&layout.partition_metadata(), partition_metadata().as_bytes())?;
     let mut bootstrap = SnapshotWriter::create_bootstrap(disk, layout.bootstrap_checkpoint(), image.timestamp())
@@ -118,7 +128,7 @@ fn write_on(disk: &Disk, dir: &Path, properties: &MetaProperties, image: &Metada
         let message = format!("{} does not hold what was written into it; try again", path.display());
         return Err(Error::not_applied(ErrorKind::Corrupt, message));
     }
-    Ok(disk.rename(&begun, &layout.meta_properties())?)
+    Ok(())
 }
 
 fn not_written(error: SnapshotError) -> Error {
@@ -131,6 +141,13 @@ fn not_written(error: SnapshotError) -> Error {
 
 /// Removes the remains of an interrupted write. The file that marks the directory as begun is removed last.
 fn clear(disk: &Disk, layout: &Layout) -> Result<()> {
+    remove_log(disk, layout)?;
+    disk.remove(&layout.root().join(BEGUN))?;
+    Ok(disk.sync_dir(layout.root())?)
+}
+
+/// Removes whatever [`write_log`] has written.
+pub(super) fn remove_log(disk: &Disk, layout: &Layout) -> Result<()> {
     let partition = layout.partition();
     if partition.is_dir() {
         fs::remove_dir_all(&partition).during("remove", &partition)?;
@@ -139,8 +156,6 @@ fn clear(disk: &Disk, layout: &Layout) -> Result<()> {
     unfinished.push(".part");
     disk.remove(Path::new(&unfinished))?;
     disk.remove(&layout.bootstrap_checkpoint())?;
-    disk.sync_dir(layout.root())?;
-    disk.remove(&layout.root().join(BEGUN))?;
     Ok(disk.sync_dir(layout.root())?)
 }
 
@@ -148,7 +163,6 @@ fn clear(disk: &Disk, layout: &Layout) -> Result<()> {
 mod tests {
     use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset, TimestampMs, TopicId};
     use metadata_core::image::MetadataDelta;
-    use metadata_core::metadata_version::MetadataVersion;
     use metadata_core::record::{PartitionRecord, TopicRecord, VersionedRecord, ZkMigrationState};
     use metadata_core::uuid::Uuid;
 

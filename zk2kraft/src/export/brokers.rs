@@ -59,7 +59,7 @@ pub struct JudgedBrokers {
     pub strays: Vec<String>,
     /// The topics of these replicas of which the metadata has nothing at all.
     pub lost_topics: BTreeSet<String>,
-    /// Replicas whose `partition.metadata` is missing, with which Kafka refuses to start.
+    /// Replicas whose `partition.metadata` is missing, so that Kafka in KRaft mode would set them aside, and go on with empty ones.
     pub without_topic_id: Vec<TopicIdToWrite>,
     /// Every directory, with its conversion.
     pub conversions: Vec<Conversion>,
@@ -133,7 +133,7 @@ impl JudgedBrokers {
                 properties.node_id
             ));
         }
-        if properties.cluster_id != cluster_id {
+        if properties.cluster_id != cluster_id && !properties.cluster_id.is_empty() {
             let other = &properties.cluster_id;
             self.problems.push(format!(
                 "{path} belongs to cluster {other}, but ZooKeeper to cluster {cluster_id}: check that --zookeeper \

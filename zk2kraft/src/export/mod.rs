@@ -9,8 +9,10 @@
 mod brokers;
 mod guard;
 mod prepare;
+mod volumes;
 
 pub(crate) use self::brokers::derived;
 pub use self::brokers::{BrokerLogs, Conversion, JudgedBrokers, TopicIdToWrite, judge_brokers, known_topic_ids};
 pub use self::guard::{Stopped, at_work, look};
 pub use self::prepare::{EPOCH, LOWEST, Prepared, place, prepare, supported_version};
+pub(crate) use self::volumes::{VolumeStep, find_metadata_dirs, list_conversion_steps, list_undo_steps};

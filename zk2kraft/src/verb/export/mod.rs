@@ -2,6 +2,8 @@
 //!
 //! `plan` reads and decides everything, this module writes it, and `report` describes it.
 
+mod combined;
+mod named_brokers;
 mod plan;
 mod report;
 
@@ -9,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use controller::create_private_dir;
 use controller::failure::{Failure, blocking};
+use kafka_config::container::ContainerImage;
 use kafka_config::{Voters, address_of};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
@@ -17,9 +20,10 @@ use store_kraft::log::{BACKUP, convert, write_topic_id, write_whole};
 use self::plan::{Plan, plan};
 use self::report::{print_records, report};
 use crate::cli::{Interrupt, Shell, VerbResult, ZooKeeperArgs};
-use crate::export::supported_version;
+use crate::export::{list_conversion_steps, supported_version};
 
 #[derive(clap::Args)]
+#[command(group = clap::ArgGroup::new("brokers").multiple(true))]
 pub struct Args {
     #[command(flatten)]
     zookeeper: ZooKeeperArgs,
@@ -28,8 +32,24 @@ pub struct Args {
     ///
     /// Optional with --convert-brokers: without it, only the brokers' log directories are converted, for machines
     /// without a controller.
-    #[arg(long, value_name = "DIR", required_unless_present = "convert_brokers")]
+    #[arg(long, value_name = "DIR", required_unless_present_any = ["convert_brokers", "combined"])]
     data_dir: Option<PathBuf>,
+
+    /// Make the brokers controllers too, on their own log directories; name all of them at once
+    #[arg(long, requires = "brokers", conflicts_with_all = ["data_dir", "node_id", "controller", "convert_brokers", "make_topic_ids"])]
+    combined: bool,
+
+    /// With --combined: print the variables to change for this image of Kafka 4: apache, confluent or bitnami
+    #[arg(long, value_name = "IMAGE", requires_all = ["combined", "broker_env"])]
+    env: Option<ContainerImage>,
+
+    /// For --env: a file with what `env` prints in a broker's container
+    #[arg(long, value_name = "ID=FILE", value_parser = path_of_broker, requires = "env", group = "brokers")]
+    broker_env: Vec<(NodeId, PathBuf)>,
+
+    /// With --combined: give the log directories back to the old release, unless Kafka has started on them
+    #[arg(long, requires = "combined", conflicts_with = "dry_run")]
+    undo: bool,
 
     /// The metadata version to start with, from 3.3-IV3 to 3.9-IV0
     #[arg(long, default_value = "3.9", value_name = "VERSION", value_parser = version)]
@@ -40,11 +60,11 @@ pub struct Args {
     node_id: i32,
 
     /// A broker's log directory to check; give it once for each directory in log.dirs
-    #[arg(long, value_name = "ID=DIR", value_parser = broker_dir)]
+    #[arg(long, value_name = "ID=DIR", value_parser = path_of_broker, group = "brokers")]
     broker_dir: Vec<(NodeId, PathBuf)>,
 
     /// A broker's server.properties: its log directories are checked and its settings translated
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", group = "brokers")]
     broker_config: Vec<PathBuf>,
 
     /// A broker that will not come back soon: partitions with other in-sync replicas don't wait for it
@@ -64,7 +84,7 @@ pub struct Args {
     #[arg(long, default_value = "localhost:9093", value_name = "HOST:PORT", value_parser = address_of)]
     controller: String,
 
-    /// Like --controller, for several controllers: all of them, --node-id included
+    /// Like --controller, for several controllers: all of them, --node-id included. With --combined: the brokers that become controllers [default: all]
     #[arg(long, value_name = "ID@HOST:PORT,..", conflicts_with = "controller")]
     quorum_voters: Option<Voters>,
 
@@ -77,18 +97,28 @@ pub struct Args {
     records: bool,
 }
 
+impl Args {
+    /// Whether the brokers' log directories are changed.
+    fn converts(&self) -> bool {
+        self.convert_brokers || self.combined
+    }
+}
+
 fn version(text: &str) -> Result<MetadataVersion, String> {
     supported_version(text.parse().map_err(|error| format!("{error}"))?)
 }
 
-fn broker_dir(text: &str) -> Result<(NodeId, PathBuf), String> {
-    let (id, dir) = text.split_once('=').ok_or("write it as ID=DIR, for example 1=/var/lib/kafka")?;
+fn path_of_broker(text: &str) -> Result<(NodeId, PathBuf), String> {
+    let (id, dir) = text.split_once('=').ok_or("write it as ID=PATH, for example 1=/var/lib/kafka")?;
     let id = id.trim().parse().ok().filter(|id| *id >= 0).ok_or_else(|| format!("{id:?} is not a broker id"))?;
-    if dir.is_empty() { Err("the directory is missing".to_owned()) } else { Ok((NodeId(id), dir.into())) }
+    if dir.is_empty() { Err("the path is missing".to_owned()) } else { Ok((NodeId(id), dir.into())) }
 }
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let interrupt = Interrupt::listen()?;
+    if args.undo {
+        return blocking("the export was not undone", move || combined::undo(&args)).await;
+    }
     let zookeeper = args.zookeeper.open(shell)?;
     let planned = tokio::select! {
         planned = plan(&args, &zookeeper) => planned?,
@@ -110,6 +140,10 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
 
 /// Writes everything. The controller's directory comes last, so that everything is complete if it is.
 fn write(args: &Args, plan: &Plan, shell: &Shell) -> Result<(), Failure> {
+    if let Some(quorum) = &plan.quorum {
+        let steps = list_conversion_steps(&plan.judged, &quorum.metadata_dirs, &plan.prepared.image, &plan.cluster_id);
+        return combined::run_steps(steps);
+    }
     if args.convert_brokers {
         convert_brokers(plan, shell)?;
     }

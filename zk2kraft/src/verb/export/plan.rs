@@ -1,29 +1,29 @@
 //! Decides what an export writes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use controller::check_topic_config;
 use controller::failure::{CHECK_CREDENTIALS, Failure};
 use fencing::QuorumIdentity;
-use kafka_config::{BrokerConfig, ConfigError};
 use metadata_core::error::ErrorKind;
 use metadata_core::foreign_text::Printable;
 use metadata_core::id::{NodeId, TopicId};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::VersionedRecord;
 use metadata_core::store::MetadataStore as _;
-use store_kraft::log::{BrokerDir, MetaProperties, Occupancy, occupancy};
+use store_kraft::log::{MetaProperties, Occupancy, occupancy};
 use store_zk::client::config::PasswordEncoderSettings;
-use store_zk::import::ImportError;
+use store_zk::import::{ImportError, derived_topic_id};
 use store_zk::{ZkStore, ZkStoreOptions};
 
 use super::Args;
+use super::combined::{CombinedQuorum, find_used_logs, plan_quorum};
+use super::named_brokers::NamedBrokers;
 use crate::cli::ZooKeeper;
 use crate::export::{
-    BrokerLogs, Conversion, JudgedBrokers, Prepared, Stopped, derived, judge_brokers, known_topic_ids, look, place,
-    prepare,
+    Conversion, JudgedBrokers, Prepared, Stopped, derived, judge_brokers, known_topic_ids, look, place, prepare,
 };
 
 /// How many warnings of the import are reported.
@@ -38,22 +38,27 @@ pub(super) struct Plan {
     pub(super) warnings: Vec<String>,
     pub(super) warning_count: u64,
     pub(super) pending_deletions: u64,
-    pub(super) configs: BrokerConfigs,
+    pub(super) brokers: NamedBrokers,
+    /// Only with `--combined`.
+    pub(super) quorum: Option<CombinedQuorum>,
 }
-
-/// Configuration files, by broker.
-pub(super) type BrokerConfigs = Vec<(NodeId, BrokerConfig)>;
 
 /// Reads and decides everything. Writes nothing.
 pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Failure> {
     let stopped = look(zookeeper.connector.as_ref()).await?;
-    let (brokers, configs) = brokers(args)?;
+    let mut brokers = NamedBrokers::read(args)?;
     let mut reasons = stopped.reasons.clone();
+    if args.combined {
+        reasons.extend(find_used_logs(&mut brokers)?);
+    }
+    if args.converts() {
+        reasons.extend(brokers.find_foreign_owners());
+    }
     if let Some(dir) = &args.data_dir {
         reasons.extend(target_reason(dir)?);
     }
     let cluster_id = stopped.seen.cluster_id.clone();
-    let read = load(args, zookeeper, &cluster_id, known_topic_ids(&brokers)).await;
+    let read = load(args, zookeeper, &cluster_id, known_topic_ids(&brokers.logs)).await;
     let (records, store) = match read {
         Ok(read) => read,
         Err(error) if error.kind() == ErrorKind::Invalid => {
@@ -81,15 +86,20 @@ pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Fai
     let absent = args.absent_broker.iter().copied().map(NodeId).collect();
     let prepared = prepare(records, args.metadata_version, stopped.time, &absent).map_err(contradiction)?;
     let node_id = NodeId(args.node_id);
-    if let Some(voters) = args.quorum_voters.as_ref().filter(|voters| !voters.0.contains_key(&node_id)) {
-        reasons
-            .push(format!("--quorum-voters {voters} does not name controller {node_id}: set --node-id to one of them"));
+    let mut judged = judge_brokers(&brokers.logs, &prepared.image, &cluster_id);
+    let quorum = args.combined.then(|| plan_quorum(args, &brokers, (&prepared.image, &judged), &mut reasons));
+    if !args.combined {
+        reasons.extend(judge_controller(args, &brokers, &prepared.image));
     }
-    let mut judged = judge_brokers(&brokers, &prepared.image, &cluster_id);
-    let has_replicas = prepared.image.topics().all_partitions().any(|(_, it)| it.replicas.contains(&node_id));
-    if has_replicas || brokers.iter().any(|broker| broker.id == node_id) {
-        reasons.push(format!("node id {node_id} belongs to a broker: choose another --node-id"));
+    if let Some(first) = judged.without_topic_id.first().filter(|_| !args.converts() && !args.dry_run) {
+        reasons.push(format!(
+            "{} replicas have no partition.metadata, {}/{} among them, and Kafka would set them aside: add --convert-brokers",
+            judged.without_topic_id.len(),
+            first.dir.display(),
+            first.replica
+        ));
     }
+    judged.notes.extend(warn_of_missing_topic_ids(&brokers, &prepared.image, &cluster_id));
     if let Err(unwritable) = prepared.image.to_records() {
         reasons.push(unwritable.to_string());
     }
@@ -99,7 +109,7 @@ pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Fai
         return Err(refused(args, &stopped, reasons));
     }
     // An id that is not in the directory yet counts only if this export writes it there.
-    let known = |conversion: &&Conversion| args.convert_brokers || conversion.is_done;
+    let known = |conversion: &&Conversion| args.converts() || conversion.is_done;
     let ids: Vec<_> = judged.conversions.iter().filter(known).map(|conversion| conversion.directory_id).collect();
     let image = place(&prepared.image, |topic_id, partition, broker| {
         judged.places.get(&(topic_id, partition, broker)).filter(|id| ids.contains(id)).copied()
@@ -116,7 +126,38 @@ pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Fai
         warnings: warnings.take(WARNINGS_MAX).collect(),
         warning_count: imported.warning_count + stopped.notes.len() as u64,
         pending_deletions: imported.manifest.pending_deletions,
-        configs,
+        brokers,
+        quorum,
+    })
+}
+
+/// The reasons against a controller of its own.
+fn judge_controller(args: &Args, brokers: &NamedBrokers, image: &MetadataImage) -> Vec<String> {
+    let (node_id, mut reasons) = (NodeId(args.node_id), Vec::new());
+    if let Some(voters) = args.quorum_voters.as_ref().filter(|voters| !voters.0.contains_key(&node_id)) {
+        reasons
+            .push(format!("--quorum-voters {voters} does not name controller {node_id}: set --node-id to one of them"));
+    }
+    if image.topics().tally().brokers().chain(brokers.logs.iter().map(|it| it.id)).any(|id| id == node_id) {
+        reasons.push(format!("node id {node_id} belongs to a broker: choose another --node-id, or use --combined"));
+    }
+    reasons
+}
+
+/// A note for the brokers on other machines, if topics have only now got their ids.
+fn warn_of_missing_topic_ids(brokers: &NamedBrokers, image: &MetadataImage, cluster_id: &str) -> Option<String> {
+    let topics = image.topics();
+    let is_derived = |id| topics.name(id).is_some_and(|name| derived_topic_id(cluster_id, name) == id);
+    let with_new_ids = topics.all_partitions().filter(|(key, _)| is_derived(key.topic_id));
+    let holders: BTreeSet<_> = with_new_ids.flat_map(|(_, it)| it.replicas.iter().copied()).collect();
+    let unnamed: Vec<_> =
+        holders.iter().filter(|id| !brokers.logs.iter().any(|it| it.id == **id)).map(NodeId::to_string).collect();
+    (!unnamed.is_empty()).then(|| {
+        format!(
+            "WARNING: these brokers set all their replicas aside if they start in KRaft mode before `export --convert-brokers \
+             --make-topic-ids` has run on their directories: {}",
+            unnamed.join(", ")
+        )
     })
 }
 
@@ -169,7 +210,7 @@ async fn load(
     let quorum = QuorumIdentity { cluster_id: cluster_id.to_owned(), log_id: String::new() };
     let options = ZkStoreOptions {
         metadata_version: args.metadata_version,
-        derives_topic_ids: args.make_topic_ids,
+        derives_topic_ids: args.make_topic_ids || args.combined,
         known_topic_ids: Arc::new(topic_ids),
         check_topic_config,
         delete_topics: zookeeper.settings.delete_topics,
@@ -180,33 +221,4 @@ async fn load(
     let mut records = Vec::new();
     store.load(&mut records).await?;
     Ok((records, store))
-}
-
-/// Reads the named log directories, and the configurations of brokers.
-fn brokers(args: &Args) -> Result<(Vec<BrokerLogs>, BrokerConfigs), Failure> {
-    let mut named: Vec<(NodeId, PathBuf)> = args.broker_dir.clone();
-    let mut configs = Vec::new();
-    for file in &args.broker_config {
-        let unusable = |error| Failure::failed("a broker's configuration can't be used").because(&error);
-        let config = BrokerConfig::read(file).map_err(unusable)?;
-        let id = config.id().ok_or_else(|| {
-            unusable(ConfigError::new(format!("{} has no broker.id", file.display())))
-                .next("add broker.id: it is in meta.properties of the broker's log directories")
-        })?;
-        named.extend(config.log_dirs().into_iter().map(|dir| (id, dir)));
-        configs.push((id, config));
-    }
-    let mut brokers: BTreeMap<NodeId, BTreeMap<PathBuf, BrokerDir>> = BTreeMap::new();
-    for (id, path) in named {
-        // Two paths may lead to the same directory.
-        let path = path.canonicalize().map_err(|error| {
-            Failure::failed(format!("{} of broker {id} can't be used", path.display()))
-                .because(&error)
-                .next("name only brokers of this machine, and let this user read and write their log.dirs; export on each machine")
-        })?;
-        let dir = BrokerDir::look(&path).map_err(Failure::from)?;
-        brokers.entry(id).or_default().insert(path, dir);
-    }
-    let brokers = brokers.into_iter().map(|(id, dirs)| BrokerLogs { id, dirs: dirs.into_values().collect() });
-    Ok((brokers.collect(), configs))
 }

@@ -1,6 +1,7 @@
 //! What an export wrote, or would write, for people and programs.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use checks::HOW_TO_RESTORE;
 use controller::failure::Failure;
@@ -14,6 +15,7 @@ use serde_json::json;
 use store_kraft::log::{BACKUP, DumpedRecord, RecordContent, files_of_whole};
 
 use super::super::dump_log::record_line;
+use super::combined::describe_nodes;
 use super::{Args, Plan};
 use crate::cli::Outcome;
 use crate::export::Conversion;
@@ -61,16 +63,19 @@ pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
     let total: u64 = counts.values().sum();
     let verb = if args.dry_run { "would write" } else { "wrote" };
     let mut lines = Vec::new();
-    if let Some(dir) = &args.data_dir {
+    let dirs = list_log_dirs(args, plan);
+    if !dirs.is_empty() {
         lines.push(format!(
             "{verb} {total} records of cluster {} at metadata version {} into {}",
             plan.cluster_id,
             args.metadata_version,
-            dir.display()
+            dirs.iter().map(|dir| dir.display().to_string()).collect::<Vec<_>>().join(", ")
         ));
-        lines.extend(counts.iter().map(|(name, count)| format!("  {name}: {count}")));
     }
-    lines.extend(files.iter().map(|file| format!("{verb} {file}")));
+    if !args.combined {
+        lines.extend(counts.iter().filter(|_| !dirs.is_empty()).map(|(name, count)| format!("  {name}: {count}")));
+        lines.extend(files.iter().map(|file| format!("{verb} {file}")));
+    }
     let told = |heading: &str, what: &mut dyn Iterator<Item = String>| {
         let what: Vec<_> = what.map(|line| format!("  {line}")).collect();
         if what.is_empty() { Vec::new() } else { std::iter::once(format!("{heading}:")).chain(what).collect() }
@@ -89,22 +94,25 @@ pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
         &mut judged.lost_topics.iter().map(|topic| format!("{topic}: {HOW_TO_RESTORE}")),
     ));
     let pending = judged.without_topic_id.iter().map(|it| format!("{}/{}", it.dir.display(), it.replica));
-    if !args.convert_brokers {
+    if !args.converts() {
         lines.extend(told(
-            "replicas without partition.metadata, with which KRaft refuses to start (--convert-brokers writes it)",
+            "replicas without partition.metadata, which Kafka would set aside (--convert-brokers writes it)",
             &mut pending.clone(),
         ));
     }
     lines.extend(told("worth knowing", &mut judged.notes.iter().chain(&plan.warnings).cloned()));
-    let advice = advice_of_all(plan.configs.iter().map(|(_, config)| config));
-    lines.extend(told("settings that are no longer accepted", &mut advice.iter().map(Advice::to_string)));
-    if plan.configs.iter().any(|(_, config)| config.adds_login()) {
+    let advice = advice_of_all(plan.brokers.configs.iter().map(|(_, config)| config));
+    lines.extend(told(
+        "settings that are no longer accepted",
+        &mut advice.iter().filter(|_| args.env.is_none()).map(Advice::to_string),
+    ));
+    if plan.brokers.configs.iter().any(|(_, config)| config.adds_login()) {
         lines.extend(told("before you use the configurations", &mut std::iter::once(format!(
             "there is an authorizer, so brokers and controllers authenticate to the controllers, as user `controller`: put the same \
              password in place of {PASSWORD} in all files; on a shared network, use SASL_SSL"
         ))));
     }
-    let proposals = proposals(args, plan);
+    let proposals = if args.combined { BTreeMap::new() } else { proposals(args, plan) };
     for (name, config) in &proposals {
         lines.extend(told(&format!("configuration of {name}"), &mut config.iter().cloned()));
     }
@@ -119,9 +127,12 @@ pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
     for line in lines {
         outcome = outcome.say(line);
     }
+    outcome = match &plan.quorum {
+        Some(quorum) => describe_nodes(args, plan, quorum, outcome),
+        None => outcome.field("node_id", args.node_id).field("proposed", proposals),
+    };
     outcome
         .field("cluster_id", &plan.cluster_id)
-        .field("node_id", args.node_id)
         .field("data_dir", args.data_dir.as_ref().map(|dir| dir.display().to_string()))
         .field("metadata_version", args.metadata_version.to_string())
         .field("migration_state", image.zk_migration_state().to_string())
@@ -141,13 +152,17 @@ pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
         .field("warnings", &plan.warnings)
         .field("warning_count", plan.warning_count)
         .field("settings", settings)
-        .field("proposed", proposals)
+}
+
+/// The directories that get a metadata log.
+fn list_log_dirs<'a>(args: &'a Args, plan: &'a Plan) -> &'a [PathBuf] {
+    plan.quorum.as_ref().map_or(args.data_dir.as_slice(), |quorum| &quorum.metadata_dirs)
 }
 
 /// The paths of the files that are written.
 fn files(args: &Args, plan: &Plan) -> Vec<String> {
     let mut files: Vec<String> = Vec::new();
-    if args.convert_brokers {
+    if args.converts() {
         let topic_ids = plan.judged.without_topic_id.iter();
         files.extend(topic_ids.map(|it| it.dir.join(&it.replica).join("partition.metadata").display().to_string()));
         for conversion in plan.judged.conversions.iter().filter(|conversion| !conversion.is_done) {
@@ -155,9 +170,10 @@ fn files(args: &Args, plan: &Plan) -> Vec<String> {
             files.extend(names.iter().map(|name| conversion.dir.join(name).display().to_string()));
         }
     }
-    if let Some(dir) = &args.data_dir {
+    for dir in list_log_dirs(args, plan) {
         let written = files_of_whole(plan.prepared.image.position());
-        files.extend(written.iter().map(|file| dir.join(file).display().to_string()));
+        let written = written.iter().map(|file| dir.join(file).display().to_string());
+        files.extend(written.filter(|file| !files.contains(file)).collect::<Vec<_>>());
     }
     files
 }
@@ -178,6 +194,7 @@ fn proposals(args: &Args, plan: &Plan) -> BTreeMap<String, Vec<String>> {
     let data_dir = args.data_dir.clone().unwrap_or_else(|| "the controller's --data-dir".into());
     let quorum = Quorum { node_id, voters, data_dir };
     let mut proposals: BTreeMap<_, _> = plan
+        .brokers
         .configs
         .iter()
         .map(|(id, config)| {
@@ -185,14 +202,14 @@ fn proposals(args: &Args, plan: &Plan) -> BTreeMap<String, Vec<String>> {
             (format!("broker {id}"), shown(&config.as_broker(*id, &quorum)))
         })
         .collect();
-    if let Some((_, config)) = plan.configs.first() {
+    if let Some((_, config)) = plan.brokers.configs.first() {
         proposals.insert(format!("controller {}", quorum.node_id), shown(&config.as_controller(&quorum)));
     }
     proposals
 }
 
 fn directory(args: &Args, conversion: &Conversion) -> DirectoryObject {
-    let state = match (conversion.is_done, args.convert_brokers && !args.dry_run) {
+    let state = match (conversion.is_done, args.converts() && !args.dry_run) {
         (true, _) => "done",
         (false, true) => "converted",
         (false, false) => "to do",

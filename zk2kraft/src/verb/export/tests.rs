@@ -1,3 +1,5 @@
+mod both_roles;
+
 use std::sync::Arc;
 
 use clap::Parser as _;
@@ -80,16 +82,19 @@ impl Stage {
     async fn export_into(&self, out: Option<&str>, more: &[&str]) -> VerbResult {
         let logs = format!("1={}", self.logs().display());
         let into: Vec<_> = out.into_iter().flat_map(|out| ["--data-dir", out]).collect();
-        let line = [&into[..], &["--broker-dir", &logs], more].concat();
-        let args = parse(&line).unwrap();
-        let properties = Properties::parse("zookeeper.connect=fake:1\n").unwrap();
-        let settings = ZkSettings::from_properties(&properties, &|_| Ok(String::new())).unwrap();
-        let connector = Arc::new(self.zookeeper.connector());
-        let planned = plan(&args, &ZooKeeper { settings, connector }).await?;
+        let args = parse(&[&into[..], &["--broker-dir", &logs], more].concat()).unwrap();
+        let planned = self.plan(&args).await?;
         if !args.dry_run {
             write(&args, &planned, &Shell::new("export", true))?;
         }
         Ok(report(&args, &planned))
+    }
+
+    async fn plan(&self, args: &Args) -> Result<Plan, Failure> {
+        let properties = Properties::parse("zookeeper.connect=fake:1\n").unwrap();
+        let settings = ZkSettings::from_properties(&properties, &|_| Ok(String::new())).unwrap();
+        let connector = Arc::new(self.zookeeper.connector());
+        plan(args, &ZooKeeper { settings, connector }).await
     }
 
     fn everything(&self) -> Vec<(PathBuf, Vec<u8>)> {
@@ -143,7 +148,9 @@ async fn a_directory_that_exists_becomes_private() {
     let stage = Stage::new();
     std::fs::create_dir(stage.out()).unwrap();
     std::fs::set_permissions(stage.out(), std::fs::Permissions::from_mode(0o755)).unwrap();
-    stage.export(&[]).await.unwrap();
+    let refused = stage.export(&[]).await.unwrap_err();
+    assert!(refused.to_string().contains("would set them aside: add --convert-brokers"), "{refused}");
+    stage.export(&["--convert-brokers"]).await.unwrap();
     assert_eq!(stage.out().metadata().unwrap().permissions().mode() & 0o777, 0o700);
 }
 
@@ -264,6 +271,10 @@ fn flags_that_make_no_sense_are_refused() {
         &["--data-dir", "d", "--metadata-version", "4.0"],
         &["--data-dir", "d", "--node-id", "-1"],
         &["--dry-run"],
+        &["--combined"],
+        &["--combined", "--broker-dir", "1=/x", "--data-dir", "d"],
+        &["--combined", "--broker-dir", "1=/x", "--env", "apache"],
+        &["--undo", "--broker-dir", "1=/x", "--convert-brokers"],
         &["--data-dir", "d", "--controller", "h:1", "--quorum-voters", "1@h:1"],
     ] {
         assert!(parse(line).is_err(), "{line:?}");

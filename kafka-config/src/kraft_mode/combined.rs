@@ -1,0 +1,132 @@
+//! The configuration of a broker that becomes a controller too.
+
+use std::collections::BTreeSet;
+
+use metadata_core::id::NodeId;
+
+use super::Quorum;
+use crate::controller_config::keys::{BROKER_SESSION, METADATA_LOG_DIR};
+use crate::{BrokerConfig, Properties, Voters, split_address};
+
+/// The usual port of the controllers.
+const FIRST_PORT: u16 = 9093;
+
+impl BrokerConfig {
+    /// The configuration of this broker in KRaft mode, with the role of a controller too if it is among the voters.
+    pub fn as_combined_node(&self, id: NodeId, voters: &Voters) -> Properties {
+        let quorum = Quorum { node_id: id, voters: voters.clone(), data_dir: Default::default() };
+        let mut node = self.as_broker(id, &quorum);
+        // The metadata log is in the first of `log.dirs`. Kafka would begin an empty one there, and set all replicas aside.
+        node.remove(METADATA_LOG_DIR);
+        let (mut listeners, advertised) = self.find_listeners();
+        advertised.into_iter().for_each(|it| node.set("advertised.listeners", it));
+        if let Some((_, port)) = voters.0.get(&id).and_then(|address| split_address(address)) {
+            listeners = format!("{listeners},{}://:{port}", self.controllers_listener());
+            node.set("process.roles", "broker,controller");
+            node.set(BROKER_SESSION, self.kraft_session().as_millis());
+            self.add_controllers_user(&mut node);
+        }
+        node.with("listeners", listeners)
+    }
+
+    /// `listeners` and `advertised.listeners`. Before Kafka 3.0 a host and a port could stand for each.
+    fn find_listeners(&self) -> (String, Option<String>) {
+        let (kept, port) = (self.without_zookeeper(), self.get("port").unwrap_or("9092"));
+        let listeners = kept.get("listeners").map(str::to_owned);
+        let by_name = self
+            .get("advertised.host.name")
+            .map(|host| format!("PLAINTEXT://{host}:{}", self.get("advertised.port").unwrap_or(port)));
+        (
+            listeners.unwrap_or_else(|| format!("PLAINTEXT://{}:{port}", self.get("host.name").unwrap_or_default())),
+            kept.get("advertised.listeners").map(str::to_owned).or(by_name),
+        )
+    }
+
+    /// The host at which other brokers reach it, if the configuration says that.
+    fn find_host(&self) -> Option<String> {
+        let name = self
+            .get("inter.broker.listener.name")
+            .or(self.get("security.inter.broker.protocol"))
+            .unwrap_or("PLAINTEXT");
+        let (listeners, advertised) = self.find_listeners();
+        let list = advertised.unwrap_or(listeners);
+        let (_, address) = list
+            .split(',')
+            .filter_map(|it| it.trim().split_once("://"))
+            .find(|(it, _)| it.eq_ignore_ascii_case(name))?;
+        Some(address.rsplit_once(':')?.0.to_owned()).filter(|host| !["", "0.0.0.0"].contains(&host.as_str()))
+    }
+}
+
+/// All of these brokers as voters, each at its host and at the first port from 9093 on that no listener has.
+///
+/// # Errors
+/// The id of a broker whose host is not known.
+pub fn propose_voters(brokers: &[(NodeId, BrokerConfig)]) -> Result<Voters, NodeId> {
+    let lists: Vec<_> = brokers.iter().map(|(_, config)| config.find_listeners().0).collect();
+    let entries = lists.iter().flat_map(|list| list.split(','));
+    let taken: BTreeSet<u16> = entries.filter_map(|it| it.rsplit_once(':')?.1.trim().parse().ok()).collect();
+    let mut voters = Voters::default();
+    for (id, config) in brokers {
+        // A single node may advertise an address that only works from outside its container.
+        let host = if brokers.len() == 1 { "localhost".to_owned() } else { config.find_host().ok_or(*id)? };
+        let mut addresses =
+            (FIRST_PORT..=u16::MAX).filter(|port| !taken.contains(port)).map(|port| format!("{host}:{port}"));
+        let address = addresses.find(|address| !voters.0.values().any(|it| it == address)).ok_or(*id)?;
+        voters.0.insert(*id, address);
+    }
+    Ok(voters)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn brokers(files: &[&str]) -> Vec<(NodeId, BrokerConfig)> {
+        (1..).map(NodeId).zip(files.iter().map(|it| BrokerConfig::parse(it).unwrap())).collect()
+    }
+
+    #[test]
+    fn voters_are_where_brokers_reach_each_other_and_take_no_port_of_theirs() {
+        let two =
+            "listeners=A://:9092,B://:9093\ninter.broker.listener.name=b\nadvertised.listeners=A://out:1,B://one:9093";
+        for (files, expected) in [
+            (&[two][..], Ok("1@localhost:9094")),
+            (&[two, "advertised.host.name=two"], Ok("1@one:9094,2@two:9094")),
+            (&["host.name=h", "host.name=h\nport=9094"], Ok("1@h:9093,2@h:9095")),
+            (&[two, "listeners=PLAINTEXT://0.0.0.0:1"], Err(NodeId(2))),
+        ] {
+            assert_eq!(
+                propose_voters(&brokers(files)).map(|it| it.to_string()),
+                expected.map(str::to_owned),
+                "{files:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_a_voter_gets_the_role_and_the_listener() {
+        let config = BrokerConfig::parse(
+            "advertised.host.name=k\nauthorizer.class.name=a.B\nsuper.users=User:a\nmetadata.log.dir=/m",
+        )
+        .unwrap();
+        let voters = "1@k:9093".parse().unwrap();
+        let keys = ["process.roles", "listeners", "advertised.listeners", "super.users"];
+        for (id, expected) in [
+            (
+                1,
+                [
+                    "broker,controller",
+                    "PLAINTEXT://:9092,CONTROLLER://:9093",
+                    "PLAINTEXT://k:9092",
+                    "User:a;User:controller",
+                ],
+            ),
+            (2, ["broker", "PLAINTEXT://:9092", "PLAINTEXT://k:9092", "User:a"]),
+        ] {
+            let node = config.as_combined_node(NodeId(id), &voters);
+            assert_eq!(keys.map(|key| node.get(key)), expected.map(Some));
+            assert_eq!(node.get(METADATA_LOG_DIR), None);
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! `export --combined`: the brokers become controllers too, on the directories that they have.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use controller::failure::Failure;
+use kafka_config::Voters;
+use kafka_config::container::{ContainerImage, EnvironmentChanges};
+use kafka_config::kraft_mode::{needed_at_start, propose_voters, shown};
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
+use serde_json::json;
+use store_kraft::log::is_metadata_log_used;
+
+use super::Args;
+use super::named_brokers::NamedBrokers;
+use super::plan::Plan;
+use crate::cli::{Outcome, VerbResult};
+use crate::export::{JudgedBrokers, VolumeStep, find_metadata_dirs, list_undo_steps};
+use crate::wording::counted;
+
+/// The controllers among the brokers.
+pub(super) struct CombinedQuorum {
+    pub(super) voters: Voters,
+    /// The directories that get a metadata log.
+    pub(super) metadata_dirs: Vec<PathBuf>,
+}
+
+/// The reasons against touching these directories at all. A metadata log that an earlier export has left no longer counts afterwards.
+pub(super) fn find_used_logs(brokers: &mut NamedBrokers) -> Result<Vec<String>, Failure> {
+    let mut reasons = Vec::new();
+    for dir in brokers.logs.iter_mut().flat_map(|it| &mut it.dirs) {
+        dir.has_metadata_log = false;
+        if is_metadata_log_used(&dir.path)? {
+            reasons.push(format!(
+                "{}/__cluster_metadata-0 has been written to. If Kafka has started on it in KRaft mode, ZooKeeper no longer has the cluster's \
+                 metadata: go on with the new release. If it is left from a migration that was rolled back, move that directory out of \
+                 the volume. If it is a topic of yours, delete that topic",
+                dir.path.display()
+            ));
+        }
+    }
+    Ok(reasons)
+}
+
+/// Chooses the voters, and adds to `reasons` whatever could leave a node without its metadata, or a replica without its topic.
+pub(super) fn plan_quorum(
+    args: &Args,
+    brokers: &NamedBrokers,
+    (image, judged): (&MetadataImage, &JudgedBrokers),
+    reasons: &mut Vec<String>,
+) -> CombinedQuorum {
+    let named: BTreeSet<NodeId> = brokers.logs.iter().map(|it| it.id).collect();
+    // Two nodes that were left out could elect one of themselves, with empty metadata.
+    let is_absent = |id: &NodeId| args.absent_broker.contains(&id.0);
+    reasons.extend(image.topics().tally().brokers().filter(|id| !named.contains(id) && !is_absent(id)).map(|id| {
+        format!("broker {id} has replicas: name it too, because all volumes are converted at once; or, if it is gone for good, use --absent-broker {id}")
+    }));
+    reasons.extend(named.iter().filter(|id| !brokers.configs.iter().any(|(it, _)| it == *id)).map(|id| {
+        format!("the settings of broker {id} are not known: name them with --broker-env or --broker-config")
+    }));
+    reasons.extend(judged.conversions.iter().filter(|it| it.is_new).map(|it| {
+        format!(
+            "{} was never used by a broker: name the directory in the volume that has meta.properties",
+            it.dir.display()
+        )
+    }));
+    reasons.extend(judged.lost_topics.iter().map(|topic| {
+        format!(
+            "ZooKeeper has nothing of topic {topic}, so Kafka would set its messages aside: if it was deleted on purpose, move its directories \
+             out of the volumes; otherwise check that this is the brokers' ZooKeeper, with its own volume"
+        )
+    }));
+    let voters = args.quorum_voters.clone().map_or_else(|| propose_voters(&brokers.configs), Ok).unwrap_or_else(|id| {
+        reasons.push(format!(
+            "the settings of broker {id} don't say at which host the others reach it: use --quorum-voters"
+        ));
+        Voters::default()
+    });
+    reasons.extend(
+        voters
+            .0
+            .keys()
+            .filter(|id| !named.contains(id))
+            .map(|id| format!("--quorum-voters names {id}, which is not among the brokers that are converted")),
+    );
+    CombinedQuorum { metadata_dirs: find_metadata_dirs(&brokers.logs, |id| voters.0.contains_key(&id)), voters }
+}
+
+pub(super) fn run_steps(steps: Vec<VolumeStep<'_>>) -> Result<(), Failure> {
+    steps.into_iter().try_for_each(VolumeStep::run).map_err(|error| {
+        Failure::from(error)
+            .while_doing("can't change a log directory")
+            .next("correct that, then run the same command again")
+    })
+}
+
+/// `--undo`, which needs no ZooKeeper.
+pub(super) fn undo(args: &Args) -> VerbResult {
+    let mut brokers = NamedBrokers::read(args)?;
+    let mut reasons = find_used_logs(&mut brokers)?;
+    let dirs: Vec<_> = brokers.logs.iter().flat_map(|it| &it.dirs).collect();
+    reasons.extend(brokers.find_foreign_owners());
+    reasons.extend(
+        dirs.iter().filter_map(|it| Some(format!("{} is in use by {}", it.path.display(), it.held_by.as_ref()?))),
+    );
+    reasons.extend(
+        dirs.iter()
+            .filter(|it| it.properties.is_none())
+            .map(|it| format!("{} has no meta.properties", it.path.display())),
+    );
+    if !reasons.is_empty() {
+        return Err(Failure::blocked("the export can't be undone").whys(reasons).next("nothing was changed"));
+    }
+    let cluster_id = dirs.iter().filter_map(|it| Some(it.properties.as_ref()?.1.cluster_id.as_str())).max();
+    run_steps(list_undo_steps(&brokers.logs, cluster_id.unwrap_or_default()))?;
+    let paths: Vec<_> = dirs.iter().map(|it| it.path.display().to_string()).collect();
+    let said = format!("as before the export: {}", paths.join(", "));
+    Ok(Outcome::done()
+        .say(said)
+        .say("next: start the brokers with the old release and the old settings")
+        .field("undone", paths))
+}
+
+/// How to start each node.
+pub(super) fn describe_nodes(args: &Args, plan: &Plan, quorum: &CombinedQuorum, mut outcome: Outcome) -> Outcome {
+    let (mut proposed, mut environments) = (BTreeMap::new(), BTreeMap::new());
+    let mut lines = Vec::new();
+    for (id, config) in &plan.brokers.configs {
+        let config = config.clone().with_settings(&needed_at_start(&plan.prepared.image, *id));
+        let new = config.as_combined_node(*id, &quorum.voters);
+        let Some((image, environment)) = args.env.zip(plan.brokers.environments.get(id)) else {
+            lines.push(format!("configuration of node {id}:"));
+            lines.extend(shown(&new).iter().map(|line| format!("  {line}")));
+            proposed.insert(format!("node {id}"), shown(&new));
+            continue;
+        };
+        let EnvironmentChanges { remove, set, unspellable } = environment.list_changes(&new, image, &plan.cluster_id);
+        lines.push(format!("node {id}: remove these variables"));
+        lines.extend(remove.iter().map(|name| format!("  {name}")));
+        lines.push(format!("node {id}: set these variables"));
+        lines.extend(set.iter().map(|(name, value)| format!("  {name}={value}")));
+        lines.extend(
+            unspellable
+                .iter()
+                .map(|key| format!("node {id}: that image has no variable for {key}, so mount a file with it")),
+        );
+        if environment.is_bitnamis() != (image == ContainerImage::Bitnami) {
+            lines.push(format!(
+                "node {id}: that image has other variables for users and certificates, and may run as another user, who must own the volume"
+            ));
+        }
+        environments.insert(id.0, json!({"remove": remove, "set": set, "unspellable": unspellable}));
+    }
+    let count = quorum.voters.0.len();
+    if count > 1 {
+        lines.push(format!(
+            "{} of the {} must run for any change, even of a leader",
+            count / 2 + 1,
+            counted(count, "controller")
+        ));
+    }
+    lines.push("mount each volume where it was, and let only the nodes reach the controllers' ports".to_owned());
+    lines.push(match args.dry_run {
+        true => "next: run this without --dry-run, before any node starts with these settings".to_owned(),
+        false => "next: start all nodes with Kafka 4. Until then the same command with --undo goes back".to_owned(),
+    });
+    outcome = lines.into_iter().fold(outcome, Outcome::say);
+    outcome.field("voters", quorum.voters.to_string()).field("proposed", proposed).field("environments", environments)
+}

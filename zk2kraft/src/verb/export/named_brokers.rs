@@ -1,0 +1,103 @@
+//! The brokers that the flags name: their settings and their log directories.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
+
+use controller::failure::Failure;
+use kafka_config::container::ContainerEnvironment;
+use kafka_config::{BrokerConfig, ConfigError};
+use metadata_core::id::NodeId;
+use nix::unistd::geteuid;
+use store_kraft::log::BrokerDir;
+
+use super::Args;
+use crate::export::BrokerLogs;
+
+pub(super) struct NamedBrokers {
+    /// Each broker's directories, in the order in which they were named.
+    pub(super) logs: Vec<BrokerLogs>,
+    pub(super) configs: Vec<(NodeId, BrokerConfig)>,
+    pub(super) environments: BTreeMap<NodeId, ContainerEnvironment>,
+}
+
+impl NamedBrokers {
+    pub(super) fn read(args: &Args) -> Result<Self, Failure> {
+        let (mut configs, mut environments) = (Vec::new(), BTreeMap::new());
+        for file in &args.broker_config {
+            let unusable = |error| Failure::failed("a broker's configuration can't be used").because(&error);
+            let config = BrokerConfig::read(file).map_err(unusable)?;
+            let id = config.id().ok_or_else(|| {
+                unusable(ConfigError::new(format!("{} has no broker.id", file.display())))
+                    .next("add broker.id: it is in meta.properties of the broker's log directories")
+            })?;
+            configs.push((id, config));
+        }
+        for (id, file) in &args.broker_env {
+            let unusable = || {
+                Failure::failed(format!("{} does not have the variables of broker {id}", file.display()))
+                    .next("write what `env` prints in its container into that file, and make it readable")
+            };
+            let environment = ContainerEnvironment::parse(
+                &std::fs::read_to_string(file).map_err(|error| unusable().because(&error))?,
+            );
+            let config = environment.to_config();
+            if config.get("zookeeper.connect").is_none() {
+                return Err(unusable()
+                    .why("none is for zookeeper.connect; if the broker has a file instead, use --broker-config"));
+            }
+            if let Some(other) = config.id().filter(|it| it != id) {
+                return Err(unusable().why(format!("they are those of broker {other}")));
+            }
+            configs.push((*id, config));
+            environments.insert(*id, environment);
+        }
+        // A volume may be mounted elsewhere than in the broker's container.
+        let is_elsewhere = |id: &NodeId| args.combined && args.broker_dir.iter().any(|(it, _)| it == id);
+        let configured = configs.iter().filter(|(id, _)| !is_elsewhere(id));
+        let configured = configured.flat_map(|(id, config)| config.log_dirs().into_iter().map(|dir| (*id, dir)));
+        let logs = look_at(args.broker_dir.iter().cloned().chain(configured))?;
+        for (id, config) in configs.iter().filter(|_| args.combined) {
+            let named = logs.iter().find(|it| it.id == *id).map_or(0, |it| it.dirs.len());
+            if named != config.log_dirs().len().max(1) {
+                return Err(Failure::usage(format!(
+                    "{named} log directories of broker {id} are named, but its settings have {}",
+                    config.log_dirs().len()
+                ))
+                .next("give --broker-dir once for each, in the order of log.dirs"));
+            }
+        }
+        Ok(Self { logs, configs, environments })
+    }
+
+    /// Kafka could not read the files that another user writes there.
+    pub(super) fn find_foreign_owners(&self) -> impl Iterator<Item = String> {
+        self.logs.iter().flat_map(|it| &it.dirs).filter_map(|dir| {
+            let found = dir.path.join("meta.properties").metadata().or_else(|_| dir.path.metadata()).ok()?;
+            let (user, group) = (found.uid(), found.gid());
+            (user != geteuid().as_raw()).then(|| {
+                format!(
+                    "{} belongs to user {user}: run this as that user, in a container with --user {user}:{group}",
+                    dir.path.display()
+                )
+            })
+        })
+    }
+}
+
+fn look_at(named: impl Iterator<Item = (NodeId, PathBuf)>) -> Result<Vec<BrokerLogs>, Failure> {
+    let mut brokers: BTreeMap<NodeId, Vec<BrokerDir>> = BTreeMap::new();
+    for (id, path) in named {
+        // Two paths may lead to the same directory.
+        let path = path.canonicalize().map_err(|error| {
+            Failure::failed(format!("{} of broker {id} can't be used", path.display()))
+                .because(&error)
+                .next("name only directories of this machine or container, and let this user read and write them")
+        })?;
+        let dirs = brokers.entry(id).or_default();
+        if !dirs.iter().any(|it| it.path == path) {
+            dirs.push(BrokerDir::look(&path)?);
+        }
+    }
+    Ok(brokers.into_iter().map(|(id, dirs)| BrokerLogs { id, dirs }).collect())
+}
