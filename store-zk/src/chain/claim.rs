@@ -354,3 +354,36 @@ pub(crate) async fn position(session: &Arc<dyn ZkSession>) -> Result<Position> {
     }
     Ok(observed.marker.map_or(Position::START, |(marker, _)| marker.position))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::ZkAcl;
+    use crate::client::config::ZkClientConfig;
+    use crate::testkit::{ZooKeeperRelease, shared_server_of, unique_path};
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn single_reads_never_show_half_of_a_claim() {
+        let (server, chroot) = (shared_server_of(ZooKeeperRelease::V3_5).await.unwrap(), unique_path());
+        let open = async |chroot: &str| {
+            let config = ZkClientConfig::from_connect_string(&format!("{}{chroot}", server.address())).unwrap();
+            config.connector().unwrap().connect().await.unwrap()
+        };
+        let create = |path: &str| ZkOp::create(path, "0", ZkAcl::world_all());
+        open("").await.multi(vec![create(&chroot)]).await.unwrap();
+        let (writer, reader) = (open(&chroot).await, open(&chroot).await);
+        let paths = [path::CONTROLLER_EPOCH, path::CONTROLLER, path::MIGRATION];
+        writer.multi(paths.map(create).into()).await.unwrap();
+        let claims = tokio::spawn(async move {
+            for epoch in 1..=2000 {
+                writer.multi(paths.map(|it| ZkOp::set_data(it, epoch.to_string(), None)).into()).await.unwrap();
+            }
+        });
+        while !claims.is_finished() {
+            let found = read_decisive(&reader).await.unwrap_or_default();
+            assert!(found.values().all(|it| it.data == found[path::MIGRATION].data), "{found:?}");
+        }
+        claims.await.unwrap();
+        assert_eq!(read_decisive(&reader).await.unwrap().len(), 3);
+    }
+}

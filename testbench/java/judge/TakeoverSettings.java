@@ -14,6 +14,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.function.Function;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import javax.crypto.EncryptedPrivateKeyInfo;
@@ -54,7 +56,8 @@ final class TakeoverSettings {
         ListenerName between = broker.interBrokerListenerName();
         controller.putAll(Map.of("process.roles", "controller", "node.id", "" + nodeId, "log.dirs", dataDirectory,
             "listeners", "CONTROLLER://127.0.0.1:" + ForeignControllers.freePort(), "inter.broker.listener.name", between.value()));
-        for (EndPoint listener : CollectionConverters.asJava(broker.dataPlaneListeners())) {
+        for (EndPoint listener : CollectionConverters.asJava(broker.listeners())) {
+            if (broker.controllerListeners().contains(listener)) continue;
             ListenerName name = listener.listenerName();
             ports.put(name, ForeignControllers.freePort());
             String address = nodeId + "@localhost:" + ports.get(name), protocol = listener.securityProtocol().name;
@@ -66,6 +69,7 @@ final class TakeoverSettings {
         // The controller can't load these classes, and the operator has to say that the cluster can do without.
         Stream.of("create.topic.policy.class.name", "alter.config.policy.class.name", "client.quota.callback.class")
             .filter(file::containsKey).forEach(key -> controller.setProperty("zk2kraft.accept." + key, "true"));
+        nameUsers();
         // No broker comes in KRaft mode, but with an authorizer the controller refuses an anonymous listener for them.
         controller.setProperty("listener.name.controller.sasl.enabled.mechanisms", "PLAIN");
         controller.setProperty("listener.name.controller.plain.sasl.jaas.config", PlainLoginModule.class.getName() + " required username=\"zk2kraft\" password=\"unused\" user_zk2kraft=\"unused\";");
@@ -76,6 +80,13 @@ final class TakeoverSettings {
         controller.setProperty("zk2kraft.brokers.config", write("broker", file));
         client.forEach((key, value) -> controller.put("zk2kraft.client." + key, value));
         controllerFile = write("controller", controller);
+    }
+
+    /** With a principal builder of the test's own, the controller serves the brokers' login, which is the tests' administrator too. */
+    private void nameUsers() {
+        Matcher user = Pattern.compile("username=\"(.*?)\"").matcher(client.getProperty("sasl.jaas.config", ""));
+        String login = "Login:" + (user.find() ? user.group(1) : "ANONYMOUS");
+        controller.putAll(Map.of("zk2kraft.named.users.only", "true", "zk2kraft.admin.users", login, "zk2kraft.broker.users", login));
     }
 
     /** Tests use objects where a file has text. */

@@ -5,6 +5,7 @@
 //!
 //! - [`append`]: batches for a quorum of one and of three voters, compared with the bare disk.
 //! - [`failover`]: from the leader's death to the next dual-write, in a large cluster compared with a small one.
+//! - [`reads`]: a whole cluster with single reads, compared with multi-reads.
 //! - [`settings`]: a change of settings with many quotas, compared with few.
 //! - [`figures`] has the arithmetic, [`machine`] the machine of the run.
 
@@ -12,6 +13,7 @@ pub(crate) mod append;
 pub(crate) mod failover;
 mod figures;
 mod machine;
+pub(crate) mod reads;
 pub(crate) mod settings;
 
 use std::path::Path;

@@ -6,6 +6,7 @@ use controller::failure::Failure;
 use kafka_protocol::messages::ElectLeadersRequest;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use metadata_core::id::NodeId;
+use store_zk::testkit::ZooKeeperRelease;
 use tokio::time::timeout;
 
 use super::brokers::{Broker, kill_together};
@@ -32,6 +33,7 @@ pub(crate) struct Setup {
     controllers: i32,
     log_dirs: usize,
     has_jmx: bool,
+    zookeeper: ZooKeeperRelease,
     broker_settings: Properties,
     controller_settings: Properties,
 }
@@ -40,8 +42,16 @@ impl Setup {
     /// This many brokers, with ids from 0 and one log directory each, and one controller.
     pub(crate) fn brokers(brokers: i32) -> Self {
         let (broker_settings, controller_settings) = (Properties::new(), Properties::new());
-        Self { brokers, controllers: 1, log_dirs: 1, has_jmx: false, broker_settings, controller_settings }
-            .setting("log.index.size.max.bytes", "65536")
+        Self {
+            brokers,
+            controllers: 1,
+            log_dirs: 1,
+            has_jmx: false,
+            zookeeper: ZooKeeperRelease::default(),
+            broker_settings,
+            controller_settings,
+        }
+        .setting("log.index.size.max.bytes", "65536")
     }
 
     /// This many controllers, for scenarios in which their quorum matters.
@@ -57,6 +67,11 @@ impl Setup {
     /// Brokers whose counts of requests `check` can read.
     pub(crate) fn with_jmx(self) -> Self {
         Self { has_jmx: true, ..self }
+    }
+
+    /// This release of ZooKeeper.
+    pub(crate) fn zookeeper(self, zookeeper: ZooKeeperRelease) -> Self {
+        Self { zookeeper, ..self }
     }
 
     /// A line in the file of every broker.
@@ -96,7 +111,7 @@ impl<'a> Cluster<'a> {
 
     /// Starts only ZooKeeper, so that single brokers can be changed before [`Self::start_brokers`].
     pub(crate) async fn prepare(run: &'a Run, setup: Setup) -> Result<Self, Failure> {
-        let zookeeper = ZooKeeper { server: run.lab.zookeeper().await? };
+        let zookeeper = ZooKeeper { server: run.lab.zookeeper_with(setup.zookeeper, Vec::new()).await? };
         let mut brokers = Vec::new();
         for id in 0..setup.brokers {
             let mut broker = Broker::new(run, &zookeeper, id, setup.log_dirs, &setup.broker_settings).await?;

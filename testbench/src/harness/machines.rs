@@ -31,6 +31,8 @@ const COMMANDS: [&str; 6] = [
     "start_kafka_controller",
 ];
 
+const ERRORS_ONLY: &str = "log4j.rootLogger=ERROR, out\nlog4j.appender.out=org.apache.log4j.ConsoleAppender\nlog4j.appender.out.layout=org.apache.log4j.SimpleLayout\n";
+
 const POLL: Duration = Duration::from_millis(20);
 
 /// Brokers that commands stop and start. The index of each is its id.
@@ -77,6 +79,7 @@ pub(crate) struct Machines<'a> {
     pub(crate) operator: Operator<'a>,
     /// Whether each verb and what it prints are shown as it runs.
     pub(crate) is_shown: bool,
+    old: Kafka,
     kafka: Kafka,
     ours: BTreeMap<usize, RunningCommand<'a>>,
     kafkas: BTreeMap<usize, KafkaServer>,
@@ -92,11 +95,16 @@ impl<'a> Machines<'a> {
 
     /// The same with another release than Kafka 4.
     pub(crate) async fn with_release(run: &'a Run, release: Release) -> Result<Self, Failure> {
-        let kafka = run.lab.kafka(release).await?;
+        Self::with_installations(run, run.lab.kafka(Release::V3_9).await?, run.lab.kafka(release).await?)
+    }
+
+    /// The same with what the brokers run before and afterwards.
+    pub(crate) fn with_installations(run: &'a Run, old: Kafka, kafka: Kafka) -> Result<Self, Failure> {
         let machines = Self {
             run,
             operator: Operator::with_migration_file(run),
             is_shown: false,
+            old,
             kafka,
             ours: BTreeMap::new(),
             kafkas: BTreeMap::new(),
@@ -105,11 +113,17 @@ impl<'a> Machines<'a> {
         let release = machines.release();
         let unwritten = || Failure::unwritten(&release);
         fs::create_dir_all(release.join("bin")).and(fs::create_dir_all(machines.requests())).map_err(unwritten())?;
-        symlink(machines.kafka.folder().join("lib"), release.join("libs")).map_err(unwritten())?;
+        fs::create_dir(release.join("libs")).map_err(unwritten())?;
+        for jar in machines.kafka.class_path().split(':').map(Path::new) {
+            symlink(jar, release.join("libs").join(jar.file_name().unwrap_or_default())).map_err(unwritten())?;
+        }
+        fs::write(release.join("log4j"), ERRORS_ONLY).map_err(unwritten())?;
+        let logging = format!("-Dlog4j.configuration=file:{}", release.join("log4j").display());
         for (name, program) in
             [("server-start", Program::Server), ("storage", Program::Storage), ("features", Program::Features)]
         {
-            let arguments = machines.kafka.arguments(program, &[]).map_err(Failure::failed)?;
+            let options = Vec::from_iter((program == Program::Server).then_some(logging.as_str()));
+            let arguments = machines.kafka.arguments(program, &options).map_err(Failure::failed)?;
             let arguments: String = arguments.iter().map(|it| shell_command!(" {}", it).to_string()).collect();
             let script = release.join(format!("bin/kafka-{name}.sh"));
             fs::write(&script, format!("#!/bin/sh\nexec java{arguments} \"$@\"\n")).map_err(unwritten())?;
@@ -204,9 +218,8 @@ impl<'a> Machines<'a> {
         match command {
             "stop_broker" if cluster.is_started(id) => cluster.stop(id).await?,
             "start_broker" | "start_old_broker" if !cluster.is_started(id) => {
-                let old = self.run.lab.kafka(Release::V3_9).await?;
                 *self.broker_starts.entry(id).or_default() += 1;
-                cluster.launch(id, if command == "start_broker" { &self.kafka } else { &old }, config)?;
+                cluster.launch(id, if command == "start_broker" { &self.kafka } else { &self.old }, config)?;
             }
             "start_controller" if self.ours.get_mut(&id).is_none_or(RunningCommand::has_ended) => {
                 self.ours.insert(id, self.operator.spawn(&["controller", &config.display().to_string()])?);

@@ -24,7 +24,7 @@ pub(crate) use self::cluster::{Cluster, Setup};
 pub(crate) use self::controllers::FIRST_CONTROLLER;
 pub(crate) use self::firewall::Firewall;
 pub(crate) use self::machines::{HOSTS, Machines};
-pub(crate) use self::operator::CommandOutput;
+pub(crate) use self::operator::{CommandOutput, Operator};
 pub(crate) use self::roll::Roll;
 pub(crate) use self::run::{Check, Run};
 pub(crate) use self::wait::{REACTION_MAX, eventually, until};

@@ -47,7 +47,7 @@ impl<'a> Operator<'a> {
     }
 
     /// Types the verbs in the run's folder, without `--data-dir`.
-    pub(super) fn with_migration_file(run: &'a Run) -> Self {
+    pub(crate) fn with_migration_file(run: &'a Run) -> Self {
         Self { run, data_dir: None }
     }
 

@@ -12,8 +12,8 @@ use metadata_core::id::NodeId;
 
 use super::lab::{failed, port};
 use super::view::{ClusterAddress, View, login};
-use super::{Populated, consume};
-use crate::kafka::{Kafka, KafkaServer, PartitionSeen, Program, ServerSpec, partitions};
+use super::{Populated, ZkModeCluster, consume};
+use crate::kafka::{Kafka, KafkaServer, PartitionSeen, Program, Release, ServerSpec, partitions};
 
 /// Number of tools that run at the same time.
 const TOOLS_AT_ONCE: usize = 3;
@@ -43,8 +43,8 @@ pub struct BootSpec<'a> {
 pub struct Booted {
     /// The brokers, in the order of the configurations.
     pub brokers: Vec<KafkaServer>,
-    /// The cluster's controller.
-    pub controller: KafkaServer,
+    /// The cluster's controller, unless the brokers have that role too.
+    pub controller: Option<KafkaServer>,
     kafka: Kafka,
     folder: PathBuf,
     bootstrap: String,
@@ -97,7 +97,37 @@ impl Booted {
             broker.started().await.map_err(failed("a broker does not start"))?;
         }
         let (kafka, folder) = (spec.kafka.clone(), spec.folder.to_owned());
-        Ok(Self { brokers, controller, kafka, folder, bootstrap, sasl_bootstrap, is_old: spec.is_old, stood_still })
+        Ok(Self {
+            brokers,
+            controller: Some(controller),
+            kafka,
+            folder,
+            bootstrap,
+            sasl_bootstrap,
+            is_old: spec.is_old,
+            stood_still,
+        })
+    }
+
+    /// Waits for nodes with both roles, which have the addresses of the brokers of `old`.
+    pub(super) async fn of_nodes(
+        mut brokers: Vec<KafkaServer>,
+        old: &ZkModeCluster,
+        kafka: &Kafka,
+    ) -> Result<Self, Failure> {
+        for node in &mut brokers {
+            node.started().await.map_err(failed("a node does not start"))?;
+        }
+        Ok(Self {
+            brokers,
+            controller: None,
+            kafka: kafka.clone(),
+            folder: old.folder().to_owned(),
+            bootstrap: old.bootstrap(),
+            sasl_bootstrap: old.sasl_bootstrap(),
+            is_old: old.kafka().release() == Release::V2_4,
+            stood_still: Vec::new(),
+        })
     }
 
     /// The addresses of its listeners without authentication.
@@ -198,7 +228,7 @@ impl Booted {
     /// # Errors
     /// One of them does not stop.
     pub async fn stop(&mut self) -> Result<(), Failure> {
-        for server in self.brokers.iter_mut().chain([&mut self.controller]) {
+        for server in self.brokers.iter_mut().chain(&mut self.controller) {
             server.stop().await.map_err(failed("a server does not stop"))?;
         }
         Ok(())

@@ -1,10 +1,12 @@
 //! A ZooKeeper-mode cluster of real brokers, with every feature enabled that stores metadata in ZooKeeper.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
 use kafka_config::cluster_settings::{ACCEPT_PREFIX, Role, is_compared, role_of};
 use store_zk::client::config::{Credentials, Secret, ZkClientConfig};
+use store_zk::testkit::ZooKeeperRelease;
 use store_zk::testkit::server::ZkServer;
 
 use super::controllers_login::{ControllersLogin, SUPER_USERS};
@@ -30,6 +32,10 @@ pub struct ClusterSpec {
     pub chroot: String,
     /// Additional settings for every broker.
     pub extra: Properties,
+    /// Further settings of single brokers, by id. `listeners` and `advertised.listeners` come after the usual ones.
+    pub own: BTreeMap<i32, Properties>,
+    /// The release of ZooKeeper.
+    pub zookeeper: ZooKeeperRelease,
     /// Whether brokers authenticate to ZooKeeper (SASL DIGEST-MD5) and protect their znodes.
     pub secure: bool,
     /// Whether the brokers offer JMX on this machine.
@@ -68,7 +74,18 @@ impl ClusterSpec {
     pub fn new(kafka: &Kafka, brokers: i32) -> Self {
         let brokers = (0..brokers).collect();
         let (chroot, extra, login) = (String::new(), Properties::new(), ControllersLogin::default());
-        Self { kafka: kafka.clone(), brokers_of: None, brokers, chroot, extra, secure: false, has_jmx: false, login }
+        Self {
+            kafka: kafka.clone(),
+            brokers_of: None,
+            brokers,
+            chroot,
+            extra,
+            own: BTreeMap::new(),
+            zookeeper: ZooKeeperRelease::default(),
+            secure: false,
+            has_jmx: false,
+            login,
+        }
     }
 
     fn brokers_of(&self) -> &Kafka {
@@ -95,7 +112,8 @@ impl ZkModeCluster {
     /// One of them does not start.
     pub async fn start(lab: &Lab, name: &str, spec: ClusterSpec) -> Result<Self, Failure> {
         let folder = lab.folder(name)?;
-        let zookeeper = lab.zookeeper_with(if spec.secure { vec![zookeeper_user()] } else { Vec::new() }).await?;
+        let zookeeper =
+            lab.zookeeper_with(spec.zookeeper, if spec.secure { vec![zookeeper_user()] } else { Vec::new() }).await?;
         if spec.secure {
             std::fs::write(folder.join(JAAS_FILE), jaas())
                 .map_err(|error| Failure::failed(format!("can't write {JAAS_FILE}")).because(&error))?;
@@ -172,6 +190,10 @@ impl ZkModeCluster {
             properties.set(key, value);
         }
         self.spec.login.set_between_brokers(&mut properties, between);
+        let usual = properties.get("listeners").unwrap_or_default().to_owned();
+        for (key, value) in self.spec.own.get(&id).iter().flat_map(|it| it.iter()) {
+            properties.set(key, if key.ends_with("listeners") { format!("{usual},{value}") } else { value.to_owned() });
+        }
         properties
     }
 

@@ -21,8 +21,6 @@ pub struct Lab {
     folder: TempDir,
     /// Java options for all of Kafka's programs.
     pub(super) java: Vec<String>,
-    /// The release of each ZooKeeper.
-    pub(super) zookeeper_release: ZooKeeperRelease,
 }
 
 impl Lab {
@@ -33,7 +31,7 @@ impl Lab {
     pub fn new(shell: &Shell) -> Result<Self, Failure> {
         let folder = TempDir::with_prefix("interop-");
         let folder = folder.map_err(|error| Failure::failed("can't make a temporary folder").because(&error))?;
-        Ok(Self { shell: shell.clone(), folder, java: Vec::new(), zookeeper_release: ZooKeeperRelease::default() })
+        Ok(Self { shell: shell.clone(), folder, java: Vec::new() })
     }
 
     /// Reports the current step on stderr.
@@ -80,21 +78,17 @@ impl Lab {
     /// # Errors
     /// It can't be found or started.
     pub async fn zookeeper(&self) -> Result<ZkServer, Failure> {
-        self.zookeeper_with(Vec::new()).await
+        self.zookeeper_with(ZooKeeperRelease::default(), Vec::new()).await
     }
 
-    /// A new, empty ZooKeeper to which these users can authenticate.
+    /// A new, empty ZooKeeper of this release, to which these users can authenticate.
     ///
     /// # Errors
     /// It can't be found or started.
-    pub async fn zookeeper_with(&self, sasl: Vec<Credentials>) -> Result<ZkServer, Failure> {
+    pub async fn zookeeper_with(&self, release: ZooKeeperRelease, sasl: Vec<Credentials>) -> Result<ZkServer, Failure> {
         // Sessions of real brokers need up to 60 s to survive on a busy machine.
         let tick = std::time::Duration::from_secs(3);
-        start_zookeeper(
-            ServerOptions { release: self.zookeeper_release, tick, sasl, ..ServerOptions::default() },
-            &self.shell,
-        )
-        .await
+        start_zookeeper(ServerOptions { release, tick, sasl, ..ServerOptions::default() }, &self.shell).await
     }
 }
 

@@ -8,8 +8,10 @@ use serde::Serialize;
 use zk2kraft::wording::FailureText as _;
 
 use super::clients::CLIENTS;
+use super::combined::COMBINED;
 use super::faults::FAULTS;
 use super::hostile::ATTACKS;
+use super::kinds::KINDS;
 use super::{
     Findings, KafkaTestsOptions, Lab, OnlineOptions, ScenarioOptions, configurations, differential, kafka_reads,
     kafka_tests, offline, online, reads_kafka,
@@ -20,6 +22,8 @@ use super::{
 pub enum Part {
     /// Clients of several languages and ages fare in each stage as `check` has predicted
     Clients,
+    /// Stopped brokers become nodes with both roles, configured by the variables of a container
+    Combined,
     /// Brokers start in KRaft mode with configurations of all kinds, and clients can use their listeners as before
     Configurations,
     /// Kafka 3.9's own controller migrates the same ZooKeeper, and both logs have the same content
@@ -32,6 +36,8 @@ pub enum Part {
     KafkaReads,
     /// Apache Kafka's own integration tests pass with our controller in place of Kafka's
     KafkaTests,
+    /// Clusters with an old ZooKeeper, a control plane listener, plug-ins or a load balancer cross under load
+    Kinds,
     /// A stopped ZooKeeper-mode cluster is exported, and Kafka 4.x serves it, data included
     Offline,
     /// A cluster goes from ZooKeeper mode to KRaft mode and loses its ZooKeeper, while clients produce and consume
@@ -49,7 +55,7 @@ pub struct PartOptions {
     pub keep: Option<PathBuf>,
     /// The configurations to run, by name; all if there are none.
     pub configurations: Vec<String>,
-    /// The options of `clients`, `faults` and `hostile`.
+    /// The options of the parts that have scenarios.
     pub scenarios: ScenarioOptions,
     /// The runs of `online`, in order.
     pub online: Vec<OnlineOptions>,
@@ -98,6 +104,8 @@ impl Part {
     pub fn name(self) -> &'static str {
         match self {
             Self::Clients => "clients",
+            Self::Combined => "combined",
+            Self::Kinds => "kinds",
             Self::Configurations => "configurations",
             Self::Differential => "differential",
             Self::Faults => "faults",
@@ -117,6 +125,8 @@ impl Part {
     pub fn check(self, scenarios: &ScenarioOptions) -> Result<(), Failure> {
         match self {
             Self::Clients => CLIENTS.check(scenarios),
+            Self::Combined => COMBINED.check(scenarios),
+            Self::Kinds => KINDS.check(scenarios),
             Self::Faults => FAULTS.check(scenarios),
             Self::Hostile => ATTACKS.check(scenarios),
             _ => Ok(()),
@@ -128,6 +138,8 @@ impl Part {
         let started = std::time::Instant::now();
         let found = match self {
             Self::Clients => CLIENTS.run(lab, &options.scenarios, options.quick).await,
+            Self::Combined => COMBINED.run(lab, &options.scenarios, options.quick).await,
+            Self::Kinds => KINDS.run(lab, &options.scenarios, options.quick).await,
             Self::Configurations => configurations::run(lab, &options).await,
             Self::Differential => differential::run(lab, options).await,
             Self::Faults => FAULTS.run(lab, &options.scenarios, options.quick).await,

@@ -10,6 +10,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use store_zk::client::config::ZkClientConfig;
 use store_zk::client::{ReadOutcome, ZkOp, ZkRead, ZkSession};
+use store_zk::testkit::ZooKeeperRelease;
 use store_zk::znode::path::{self, Place};
 use store_zk::znode::topic::TopicZnode;
 
@@ -52,7 +53,11 @@ impl Source {
         brokers: i32,
         partitions: i32,
     ) -> Result<Self, Failure> {
-        let mut cluster = ZkModeCluster::start(lab, name, ClusterSpec::new(kafka, brokers)).await?;
+        let mut spec = ClusterSpec::new(kafka, brokers);
+        if kafka.release() == Release::V2_4 {
+            spec.zookeeper = ZooKeeperRelease::V3_5;
+        }
+        let mut cluster = ZkModeCluster::start(lab, name, spec).await?;
         let dirs = [cluster.log_dir(0), cluster.folder().join("data-0-second")];
         let dirs = dirs.map(|dir| dir.display().to_string()).join(",");
         if let Some(first) = cluster.brokers.first_mut() {
@@ -158,7 +163,12 @@ impl Source {
             findings.broken("a dry run wrote something");
         }
         let aside = self.cluster.folder().join("aside");
-        finished("the export alone", self.command(&aside, &[])?).await?;
+        let lacks_topic_ids = tried["without_topic_id"].as_array().is_some_and(|it| !it.is_empty());
+        let (status, alone) = output(self.command(&aside, &[])?).await?;
+        if status.code() != Some(if lacks_topic_ids { 3 } else { 0 }) {
+            findings
+                .broken(format!("the export alone must be refused if replicas lack topic ids, and only then: {alone}"));
+        }
         if self.files()? != files {
             findings.broken("an export without the option to convert the brokers' directories changed them");
         }
@@ -209,7 +219,7 @@ impl Source {
     }
 
     /// A digest of each file in the log directories.
-    fn files(&self) -> Result<Files, Failure> {
+    pub(super) fn files(&self) -> Result<Files, Failure> {
         let mut files = Files::new();
         let mut folders = self.log_dirs();
         let unreadable = |error: std::io::Error| Failure::failed("can't read a log directory").because(&error);

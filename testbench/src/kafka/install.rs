@@ -10,7 +10,7 @@ use store_zk::testkit::{class_path, find_java, maven_jars};
 use tokio::io::AsyncWriteExt as _;
 
 use super::KafkaDump;
-use super::classes::ClassArchive;
+use super::classes::{ClassArchive, Recording};
 use super::release::{Program, Release};
 
 /// A tool that takes longer than this is considered hung.
@@ -31,6 +31,8 @@ pub struct Kafka {
     classes: ClassArchive,
     /// Java options for all its programs.
     options: Arc<[String]>,
+    /// Jars that come after its own on the class path.
+    plugins: Arc<[PathBuf]>,
 }
 
 impl Kafka {
@@ -48,13 +50,25 @@ impl Kafka {
         )?;
         let jars = maven_jars(&format!("kafka-{release}"), &release.artifacts(), say)?;
         let (class_path, classes) = (class_path(&jars).into(), ClassArchive::beside(&jars));
-        Ok(Self { release, java: java.into(), class_path, classes, options: Arc::default() })
+        Ok(Self { release, java: java.into(), class_path, classes, options: Arc::default(), plugins: Arc::default() })
     }
 
     /// The same, with these Java options for all its programs.
     #[must_use]
     pub fn with_options(self, options: &[String]) -> Self {
         Self { options: options.into(), ..self }
+    }
+
+    /// The same, with these jars too.
+    #[must_use]
+    pub(crate) fn with_plugins(self, jars: &[PathBuf]) -> Self {
+        let paths = [self.class_path.to_string()].into_iter().chain(jars.iter().map(|it| it.display().to_string()));
+        Self { class_path: paths.collect::<Vec<_>>().join(":").into(), plugins: jars.into(), ..self }
+    }
+
+    /// All its jars, separated by colons.
+    pub(crate) fn class_path(&self) -> &str {
+        &self.class_path
     }
 
     /// The release.
@@ -72,9 +86,9 @@ impl Kafka {
         &self.java
     }
 
-    /// The archive of its loaded classes.
-    pub(super) fn classes(&self) -> &ClassArchive {
-        &self.classes
+    /// Has a server record its classes, unless it has plug-ins, without which the archive would not fit.
+    pub(super) fn record_classes(&self) -> Option<Recording> {
+        self.plugins.is_empty().then(|| self.classes.record()).flatten()
     }
 
     /// The Java arguments for a program, with a quick start and a small heap. `options` come last, so that they take

@@ -80,6 +80,8 @@ pub enum Program {
     Quorum,
     /// `kafka-cluster`, which unregisters brokers and controllers
     Cluster,
+    /// Turns a container's environment variables into the server's file, and formats its directories
+    DockerWrapper,
     /// Prints the documentation of topics' configs
     TopicConfigs,
     /// Prints the documentation of brokers' configs
@@ -130,7 +132,11 @@ impl Release {
             (Program::Server, _) => "kafka.Kafka",
             (Program::Storage, V3_5 | V3_6 | V3_7 | V3_8 | V3_9 | V4) => "kafka.tools.StorageTool",
             (_, V3_5 | V3_6 | V3_7 | V3_8) => return None,
-            (Program::Storage | Program::Features | Program::Quorum | Program::Cluster, V2_4) => return None,
+            (
+                Program::Storage | Program::Features | Program::Quorum | Program::Cluster | Program::DockerWrapper,
+                V2_4,
+            ) => return None,
+            (Program::DockerWrapper, V3_9 | V4) => "kafka.docker.KafkaDockerWrapper",
             (Program::DumpLog, V2_4 | V3_9) => "kafka.tools.DumpLogSegments",
             (Program::DumpLog, V4) => "org.apache.kafka.tools.DumpLogSegments",
             (Program::Topics, V2_4) => "kafka.admin.TopicCommand",

@@ -112,7 +112,7 @@ impl KafkaServer {
         self.log_start = output.metadata().map_err(in_folder)?.len();
         let heap = format!("-Xmx{}", spec.heap);
         let logging = format!("-Dlog4j.configuration=file:{}", logging.display());
-        let recording = spec.kafka.classes().record();
+        let recording = spec.kafka.record_classes();
         let record = recording.as_ref().map(Recording::option);
         let options = [&heap, &logging].into_iter().chain(&record).chain(&spec.java);
         let options: Vec<&str> = options.map(String::as_str).collect();

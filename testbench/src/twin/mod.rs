@@ -103,14 +103,16 @@ pub(crate) fn describe_history(seed: u64, quick: bool) -> Result<Vec<String>, Fa
     let lines = settings.lines.iter().map(|(key, value)| format!("{key}={value}"));
     let head = format!(
         "configuration: {}; access control: {}; racks: {}; migration settings: {}; banned host: {}; ACL with a host: {}; \
-         logins expire: {}",
+         logins expire: {}; control plane: {}; ZooKeeper {}",
         settings.source,
         settings.is_secured,
         settings.has_racks,
         settings.uses_migration_settings,
         settings.bans_a_host,
         settings.is_secured && settings.denies_a_host,
-        settings.is_secured && settings.limits_sessions
+        settings.is_secured && settings.limits_sessions,
+        settings.has_control_plane,
+        settings.zookeeper.version()
     );
     let mut stage = Stage::ZooKeeper;
     let steps = steps.iter().map(|(number, step)| {

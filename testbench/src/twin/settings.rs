@@ -1,5 +1,7 @@
 //! The brokers' files: what one of `testbench/configurations` says about behaviour, and settings that a controller acts on.
 
+use store_zk::testkit::ZooKeeperRelease;
+
 use crate::interop::Shape;
 use crate::kafka::Properties;
 use crate::seed::Random;
@@ -67,6 +69,9 @@ pub(super) struct BrokerSettings {
     pub(super) denies_a_host: bool,
     /// Whether logins expire, if there is access control.
     pub(super) limits_sessions: bool,
+    /// Whether the brokers have a `control.plane.listener.name`, which Kafka refuses beside migration settings.
+    pub(super) has_control_plane: bool,
+    pub(super) zookeeper: ZooKeeperRelease,
 }
 
 impl BrokerSettings {
@@ -78,15 +83,20 @@ impl BrokerSettings {
         let drawn =
             DRAWN.into_iter().filter(|(.., percent)| random.percent(*percent)).map(|(key, value, _)| (key, value));
         drawn.chain(FIXED).for_each(|(key, value)| lines.set(key, value));
+        let [is_secured, has_racks, uses_migration_settings] = [60, 30, 30].map(|percent| random.percent(percent));
+        let mut releases = ZooKeeperRelease::ALL;
+        Random::of(seed, "zookeeper", 0).shuffle(&mut releases);
         Self {
             source,
             lines,
-            is_secured: random.percent(60),
-            has_racks: random.percent(30),
-            uses_migration_settings: random.percent(30),
+            is_secured,
+            has_racks,
+            uses_migration_settings,
             bans_a_host: random.percent(50),
             denies_a_host: random.percent(40),
             limits_sessions: random.percent(50),
+            has_control_plane: random.percent(40) && !uses_migration_settings,
+            zookeeper: releases[0],
         }
     }
 

@@ -24,7 +24,7 @@ const SECURED: [(&str, &str); 4] = [
     ("delegation.token.secret.key", "not-a-secret"),
     ("sasl.enabled.mechanisms", "SCRAM-SHA-256"),
 ];
-const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,CLIENT:SASL_PLAINTEXT";
+const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,CLIENT:SASL_PLAINTEXT,CONTROL:PLAINTEXT";
 const SCRAM: (&str, &str) = (
     "listener.name.client.scram-sha-256.sasl.jaas.config",
     "org.apache.kafka.common.security.scram.ScramLoginModule required;",
@@ -49,11 +49,14 @@ pub(super) struct Side<'a> {
 impl<'a> Side<'a> {
     pub(super) async fn start(run: &'a Run, settings: &BrokerSettings, clients: &'a Clients) -> Result<Self, Failure> {
         let setup = Setup::brokers(BROKERS).log_dirs(2).controller_setting("broker.session.timeout.ms", "6000");
-        let setup = setup.setting("password.encoder.secret", PASSWORD);
+        let setup = setup.setting("password.encoder.secret", PASSWORD).zookeeper(settings.zookeeper);
         let mut setup = settings.lines.iter().fold(setup, |setup, (key, value)| setup.broker_setting(key, value));
         if settings.is_secured {
             setup = SECURED.iter().fold(setup, |setup, (key, value)| setup.setting(key, value));
-            setup = setup.broker_setting("listener.security.protocol.map", PROTOCOLS).broker_setting(SCRAM.0, SCRAM.1);
+            setup = setup.broker_setting(SCRAM.0, SCRAM.1);
+        }
+        if settings.is_secured || settings.has_control_plane {
+            setup = setup.broker_setting("listener.security.protocol.map", PROTOCOLS);
             setup = setup
                 .controller_setting("listener.security.protocol.map", &format!("{PROTOCOLS},CONTROLLER:PLAINTEXT"));
         }
@@ -76,6 +79,17 @@ impl<'a> Side<'a> {
                 broker.settings.set("listeners", format!("PLAINTEXT://{},CLIENT://{address}", broker.address));
                 client_addresses.push(address);
             }
+            if settings.has_control_plane {
+                let others = broker.settings.get("listeners").unwrap_or_default();
+                broker.settings.set("listeners", format!("{others},CONTROL://127.0.0.1:{}", port()?));
+                broker.settings.set("control.plane.listener.name", "CONTROL");
+            }
+        }
+        if settings.has_control_plane {
+            cluster
+                .controllers
+                .settings
+                .set(&keys::relay("CONTROL"), format!("{FIRST_CONTROLLER}@localhost:{}", port()?));
         }
         let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
         cluster.controllers.settings.set(keys::BROKER_FILE, file);

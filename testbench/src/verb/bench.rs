@@ -7,6 +7,7 @@ use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult};
 
 use crate::bench::append::{self, AppendArgs, AppendReport};
 use crate::bench::failover::{self, FailoverArgs, FailoverReport};
+use crate::bench::reads::{self, ReadsArgs, ReadsReport};
 use crate::bench::settings::report::SettingsReport;
 use crate::bench::settings::{self, SettingsArgs};
 
@@ -23,6 +24,8 @@ enum What {
     Append(AppendArgs),
     /// From the leader's death to the next dual-write, in a large cluster compared with a small one
     Failover(FailoverArgs),
+    /// Read a whole cluster from ZooKeeper 3.4 and 3.5, compared with a release that has multi-reads
+    Reads(ReadsArgs),
     /// Change settings that ZooKeeper-mode brokers write too, with many quotas compared with few
     Settings(SettingsArgs),
 }
@@ -30,7 +33,12 @@ enum What {
 impl What {
     fn all() -> Vec<Self> {
         let (append, failover) = (AppendArgs::default(), FailoverArgs::default());
-        vec![Self::Append(append), Self::Settings(SettingsArgs::default()), Self::Failover(failover)]
+        vec![
+            Self::Append(append),
+            Self::Settings(SettingsArgs::default()),
+            Self::Failover(failover),
+            Self::Reads(ReadsArgs::default()),
+        ]
     }
 }
 
@@ -39,6 +47,7 @@ impl What {
 struct Measured {
     append: Option<AppendReport>,
     failover: Option<FailoverReport>,
+    reads: Option<ReadsReport>,
     settings: Option<SettingsReport>,
 }
 
@@ -58,16 +67,18 @@ impl Measured {
         match what {
             What::Append(args) => self.append = Some(append::run(args, shell).await?),
             What::Failover(args) => self.failover = Some(failover::run(&args, interrupt, shell).await?),
+            What::Reads(args) => self.reads = Some(reads::run(args, interrupt, shell).await?),
             What::Settings(args) => self.settings = Some(settings::run(args, shell).await?),
         }
         Ok(())
     }
 
-    fn fields(&self) -> [(&'static str, Value); 3] {
+    fn fields(&self) -> [(&'static str, Value); 4] {
         let field = |value: Result<Value, _>| value.unwrap_or_default();
         [
             ("append", field(serde_json::to_value(&self.append))),
             ("failover", field(serde_json::to_value(&self.failover))),
+            ("reads", field(serde_json::to_value(&self.reads))),
             ("settings", field(serde_json::to_value(&self.settings))),
         ]
     }
@@ -78,6 +89,7 @@ impl Measured {
             self.append.as_ref().map(AppendReport::lines),
             self.settings.as_ref().map(SettingsReport::lines),
             self.failover.as_ref().map(FailoverReport::lines),
+            self.reads.as_ref().map(ReadsReport::lines),
         ];
         let lines = tables.into_iter().flatten().collect::<Vec<_>>().join(&String::new());
         let mut complaints = self.failover.as_ref().map(FailoverReport::complaints).unwrap_or_default();
@@ -125,9 +137,11 @@ mod tests {
     fn every_figure_is_printed_and_documented() {
         let shell = Shell::new("test", false);
         let (append, failover) = (Some(an_append()), Some(a_failover(50, 60, false)));
-        let measured = Measured { append, failover, settings: Some(a_settings(50.0, 60.0)) };
+        let reads = Some(ReadsReport::of(ReadsArgs::default(), &[vec![2.0], vec![3.0], vec![5.0]]));
+        let measured = Measured { append, failover, reads, settings: Some(a_settings(50.0, 60.0)) };
         let outcome = measured.conclude(&shell).unwrap();
         assert!(outcome.text().iter().any(|line| line.contains("bench append --batches")));
+        assert!(outcome.text().iter().any(|line| line.contains("3.4.14") && line.contains("2.50")));
         let mut found = BTreeSet::new();
         names(&outcome.into_fields().unwrap().into(), &mut found);
         assert!(found.contains("growth") && found.contains("ratios"), "{found:?}");

@@ -46,6 +46,8 @@ enum Command {
     Capture(CaptureArgs),
     /// Have old and new clients use a cluster on its way to Kafka 4, and compare with what `check` has predicted
     Clients(ScenarioArgs),
+    /// Turn stopped brokers into nodes with both roles, and start Kafka 4 on them with the variables of a container
+    Combined(ScenarioArgs),
     /// Start brokers in KRaft mode with configurations that are in use, and try their listeners
     Configurations {
         /// The configurations to run, files in testbench/configurations without their ending [default: all]
@@ -62,6 +64,8 @@ enum Command {
     KafkaReads,
     /// Run Apache Kafka's own integration tests with our controller in place of Kafka's
     KafkaTests(KafkaTestsArgs),
+    /// Migrate clusters with an old ZooKeeper, a control plane listener, plug-ins or a load balancer, under load
+    Kinds(ScenarioArgs),
     /// Export a stopped ZooKeeper-mode cluster, and have Kafka 4.x serve it, data included
     Offline,
     /// Take a cluster from ZooKeeper mode to KRaft mode and remove its ZooKeeper, while Kafka's clients produce and
@@ -214,13 +218,15 @@ const COMPARED: [Whose; 3] = [Whose::Ours, Whose::Ours, Whose::Kafkas];
 const QUICK: [Part; 6] =
     [Part::Configurations, Part::Differential, Part::Faults, Part::Hostile, Part::KafkaReads, Part::KafkaTests];
 
-const ALL: [Part; 9] = [
+const ALL: [Part; 11] = [
     Part::Clients,
+    Part::Combined,
     Part::Configurations,
     Part::Differential,
     Part::Faults,
     Part::Hostile,
     Part::KafkaReads,
+    Part::Kinds,
     Part::Offline,
     Part::Online,
     Part::ReadsKafka,
@@ -286,6 +292,8 @@ impl Args {
         match &self.part {
             Some(Command::Clients(_)) => vec![Part::Clients],
             Some(Command::Configurations { .. }) => vec![Part::Configurations],
+            Some(Command::Combined(_)) => vec![Part::Combined],
+            Some(Command::Kinds(_)) => vec![Part::Kinds],
             Some(Command::Differential) => vec![Part::Differential],
             Some(Command::Faults(_)) => vec![Part::Faults],
             Some(Command::Hostile(_)) => vec![Part::Hostile],
@@ -316,9 +324,13 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         _ => Vec::new(),
     };
     let scenarios = match &args.part {
-        Some(Command::Clients(chosen) | Command::Faults(chosen) | Command::Hostile(chosen)) => {
-            ScenarioOptions { names: chosen.names.clone(), program: chosen.program.clone() }
-        }
+        Some(
+            Command::Clients(chosen)
+            | Command::Combined(chosen)
+            | Command::Kinds(chosen)
+            | Command::Faults(chosen)
+            | Command::Hostile(chosen),
+        ) => ScenarioOptions { names: chosen.names.clone(), program: chosen.program.clone() },
         _ => ScenarioOptions::default(),
     };
     args.parts().into_iter().try_for_each(|part| part.check(&scenarios))?;

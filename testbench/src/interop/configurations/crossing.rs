@@ -53,8 +53,6 @@ pub(super) struct Crossed {
     pub(super) configuration: String,
     /// Where it is in use.
     pub(super) source: String,
-    /// The blocker with which it was refused, as it should be.
-    pub(super) refused: Option<String>,
     /// The releases that started with it in KRaft mode.
     pub(super) started: Vec<&'static str>,
     /// The listeners that answered in each release as in ZooKeeper mode.
@@ -180,11 +178,8 @@ async fn all_the_way(lab: &Lab, tools: &Tools, shape: &Shape, crossed: &mut Cros
     between.add_credentials(&mut settings, &config, &tools.tls);
     settings.write(&controllers).map_err(Failure::unwritten(&controllers))?;
     add_advised_lines(&file, &controllers).await?;
-    crossed.refused = blocker(&file, &controllers, shape).await?;
-    if crossed.refused.is_some() {
-        return Ok(());
-    }
-    let mut controller = Controller::start(&folder, &controllers, &between.listener)?;
+    require_no_blocker(&file, &controllers).await?;
+    let mut controller = Controller::start(&folder, &controllers, &BrokerSettings::of(config.all()))?;
     let crossing = controller.roll(tools, (&file, &changed), &mut broker, crossed).await;
     end(&mut controller.child).await;
     crossing.map_err(|failure| failure.why(tail(&fs::read_to_string(&controller.said).unwrap_or_default(), 5)))
@@ -221,19 +216,11 @@ async fn add_advised_lines(file: &Path, controllers: &Path) -> Result<(), Failur
     add(controllers, &lines)
 }
 
-/// The blocker that `check` finds, if the shape has one.
-async fn blocker(file: &Path, controllers: &Path, shape: &Shape) -> Result<Option<String>, Failure> {
+async fn require_no_blocker(file: &Path, controllers: &Path) -> Result<(), Failure> {
     let object = preflight(file, controllers).await?;
-    let findings = object["findings"].as_array().cloned().unwrap_or_default();
-    let blockers = findings.iter().filter(|finding| finding["severity"] == "blocker");
-    let codes: Vec<_> = blockers.filter_map(|finding| finding["code"].as_str()).collect();
-    match (&shape.refused, codes.as_slice()) {
-        (None, []) if object["blockers"] == 0 => Ok(None),
-        (Some(expected), [code]) if code == expected => Ok(Some(expected.clone())),
-        (expected, _) => {
-            let expected = expected.as_deref().unwrap_or("no blocker");
-            Err(Failure::failed(format!("`check` should have found {expected}")).why(object.to_string()))
-        }
+    match object["blockers"] == 0 {
+        true => Ok(()),
+        false => Err(Failure::failed("`check` should have found no blocker").why(object.to_string())),
     }
 }
 
@@ -267,12 +254,18 @@ impl Between {
     fn controllers(&self, config: &BrokerConfig, zookeeper: &str) -> Properties {
         let Self { listener, protocol } = self;
         let for_brokers = if protocol.tls { "SASL_SSL" } else { "SASL_PLAINTEXT" };
-        let name = config.controllers_listener();
+        let (name, known) = (config.controllers_listener(), BrokerSettings::of(config.all()));
+        let control_plane = known.listeners_for_controller().nth(1);
+        let control_plane =
+            control_plane.and_then(|it| Some(format!(",{it}:{}", known.protocol_of(&it)?))).unwrap_or_default();
         let mut controllers = Properties::new()
             .with("zookeeper.connect", zookeeper)
             .with(keys::LISTENER_NAMES, name)
             .with(keys::INTER_BROKER_LISTENER, listener)
-            .with("listener.security.protocol.map", format!("{listener}:{protocol},{name}:{for_brokers}"))
+            .with(
+                "listener.security.protocol.map",
+                format!("{listener}:{protocol},{name}:{for_brokers}{control_plane}"),
+            )
             .with(&key_at(name, "sasl.enabled.mechanisms"), "PLAIN")
             .with(&key_at(name, "plain.sasl.jaas.config"), USERS);
         let own = format!("listener.name.{}.ssl.client.auth", listener.to_lowercase());
@@ -307,20 +300,20 @@ impl Between {
 }
 
 impl Controller {
-    fn start(folder: &Path, config: &Path, between_brokers: &str) -> Result<Self, Failure> {
+    fn start(folder: &Path, config: &Path, broker: &BrokerSettings) -> Result<Self, Failure> {
         let (data_dir, said) = (folder.join("controller"), folder.join("controller.log"));
         let log = File::create(&said).map_err(Failure::unwritten(&said))?;
-        let settings = Properties::new()
-            .with(keys::NODE_ID, CONTROLLER)
-            .with(
-                keys::LISTENERS,
-                format!(
-                    "{}://localhost:{}",
-                    Properties::read(config)?.get(keys::LISTENER_NAMES).unwrap_or_default(),
-                    port()?
-                ),
-            )
-            .with(&keys::relay(between_brokers), format!("{CONTROLLER}@localhost:{}", port()?));
+        let mut settings = Properties::new().with(keys::NODE_ID, CONTROLLER).with(
+            keys::LISTENERS,
+            format!(
+                "{}://localhost:{}",
+                Properties::read(config)?.get(keys::LISTENER_NAMES).unwrap_or_default(),
+                port()?
+            ),
+        );
+        for listener in broker.listeners_for_controller() {
+            settings.set(&keys::relay(&listener), format!("{CONTROLLER}@localhost:{}", port()?));
+        }
         let mut command = controller_command(config, &settings, &data_dir)?;
         let child = command.stdout(Stdio::null()).stderr(log).spawn();
         let child = child.map_err(|error| Failure::failed("can't start the controller").because(&error))?;

@@ -69,23 +69,20 @@ pub(super) async fn run(lab: &Lab, options: &PartOptions) -> Result<Findings, Fa
         }
         all.push(crossed);
     }
-    let (refused, crossed): (Vec<_>, Vec<_>) = all.iter().partition(|crossed| crossed.refused.is_some());
-    let well = crossed.iter().filter(|crossed| crossed.problems.is_empty()).count();
+    let well = all.iter().filter(|crossed| crossed.problems.is_empty()).count();
     findings.say(format!(
-        "{well} of {} configurations start in KRaft mode, and their listeners answer as before; {} refused, as it should be",
-        crossed.len(),
-        refused.len()
+        "{well} of {} configurations start in KRaft mode, and their listeners answer as before",
+        all.len()
     ));
     findings.field("configurations", all);
     Ok(findings)
 }
 
 fn line(crossed: &Crossed) -> String {
-    let Crossed { configuration, refused, started, as_before, problems, .. } = crossed;
-    match (refused, problems.first()) {
-        (_, Some(problem)) => format!("{configuration}: {problem}"),
-        (Some(code), None) => format!("{configuration}: refused, as it should be ({code})"),
-        (None, None) => format!(
+    let Crossed { configuration, started, as_before, problems, .. } = crossed;
+    match problems.first() {
+        Some(problem) => format!("{configuration}: {problem}"),
+        None => format!(
             "{configuration}: starts with {}; listeners as before: {}",
             started.join(" and "),
             as_before.join(", ")

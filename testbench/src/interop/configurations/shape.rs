@@ -10,7 +10,6 @@
 //! | `#: override KEY=VALUE` | a setting on the broker's command line (`--override`), not in its file |
 //! | `#: later KEY=VALUE` | a setting that was written into the file after the broker had started |
 //! | `#: encoding ISO-8859-1` | the broker's file is in this encoding |
-//! | `#: refused CODE` | `check` finds this blocker, and the broker is not migrated |
 //!
 //! `@zookeeper@`, `@data@`, `@tls@` and `@port:NAME@` stand for places that exist only during a run.
 
@@ -42,8 +41,6 @@ pub(crate) struct Shape {
     /// Settings that are written into the file while the broker runs, as `KEY=VALUE`.
     pub(super) later: Vec<String>,
     is_latin1: bool,
-    /// The code of the blocker that `check` must find.
-    pub(super) refused: Option<String>,
     text: String,
 }
 
@@ -71,16 +68,15 @@ impl Shape {
                 ("override", setting) => shape.overrides.push(setting.to_owned()),
                 ("later", setting) => shape.later.push(setting.to_owned()),
                 ("encoding", "ISO-8859-1") => shape.is_latin1 = true,
-                ("refused", code) => shape.refused = Some(code.to_owned()),
                 _ => return Err(unknown()),
             }
         }
         if shape.source.is_empty() { Err(format!("{name} has no source")) } else { Ok(shape) }
     }
 
-    /// The lines of its file, with their placeholders; `None` if that is not a valid file, or one that can't be migrated.
+    /// The lines of its file, with their placeholders; `None` if that is not a valid file.
     pub(crate) fn settings(&self) -> Option<Properties> {
-        Properties::parse(&self.text).ok().filter(|_| self.refused.is_none())
+        Properties::parse(&self.text).ok()
     }
 
     /// Whether a listener uses TLS.
@@ -148,7 +144,7 @@ mod tests {
         let text = "# Umlauts.\n#: source a forum\n#: zookeeper default a.b=1\n#: env NAME=v=w\n\
                     #: encoding ISO-8859-1\nlisteners=A://:@port:a@,B://:@port:b@\nx=ü @port:a@ @data@/1\n";
         let shape = Shape::parse("it", text).unwrap();
-        assert_eq!((shape.what.as_str(), shape.source.as_str(), shape.refused.as_ref()), ("Umlauts.", "a forum", None));
+        assert_eq!((shape.what.as_str(), shape.source.as_str()), ("Umlauts.", "a forum"));
         assert_eq!(shape.dynamic, [Dynamic { is_default: true, setting: "a.b=1".to_owned() }]);
         assert_eq!(shape.environment, [("NAME".to_owned(), "v=w".to_owned())]);
         let next = Cell::new(7);

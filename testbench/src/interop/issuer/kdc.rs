@@ -33,6 +33,28 @@ fn principal(user: &str) -> String {
     }
 }
 
+fn configure(command: &mut Command, folder: &Path) {
+    let (config, path) = (folder.join("krb5.conf"), format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default()));
+    command.env("KRB5_CONFIG", &config).env("KRB5_KDC_PROFILE", &config).env("PATH", &path);
+    command.current_dir(folder).stdin(Stdio::null()).stdout(Stdio::null());
+}
+
+fn failed() -> Failure {
+    Failure::failed("no KDC can be started").next("on Debian: apt-get install krb5-kdc krb5-admin-server")
+}
+
+/// Runs one of MIT's tools on the realm in this folder.
+fn administer(folder: &Path, program: &str, line: &str) -> Result<(), Failure> {
+    let mut command = Command::new(program);
+    configure(&mut command, folder);
+    let output = command.args(line.split(' ')).output().map_err(|error| failed().why(format!("{program}: {error}")))?;
+    if output.status.success() {
+        Ok(())
+    } else {
+        Err(failed().why(String::from_utf8_lossy(&output.stderr).into_owned()))
+    }
+}
+
 impl Kdc {
     /// Creates the realm and a keytab for each user. Tickets for the servers last two minutes, so a run needs new ones.
     pub(in crate::interop) async fn start(folder: &Path) -> Result<Self, Failure> {
@@ -53,32 +75,15 @@ impl Kdc {
              key_stash_file = {at}/stash\n}}\n[logging]\ndefault = FILE:{at}/kdc.log\n"
         );
         std::fs::write(&config, text).map_err(Failure::unwritten(&config))?;
-        let path = format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default());
-        let configure = |command: &mut Command| {
-            command.env("KRB5_CONFIG", &config).env("KRB5_KDC_PROFILE", &config).env("PATH", &path);
-            command.current_dir(folder).stdin(Stdio::null()).stdout(Stdio::null());
-        };
-        let failed =
-            || Failure::failed("no KDC can be started").next("on Debian: apt-get install krb5-kdc krb5-admin-server");
-        let run = |program: &str, line: &str| {
-            let mut command = Command::new(program);
-            configure(&mut command);
-            let output =
-                command.args(line.split(' ')).output().map_err(|error| failed().why(format!("{program}: {error}")))?;
-            if output.status.success() {
-                Ok(())
-            } else {
-                Err(failed().why(String::from_utf8_lossy(&output.stderr).into_owned()))
-            }
-        };
+        let run = |program, line: &str| administer(folder, program, line);
         run("kdb5_util", "create -s -P protects-nothing")?;
         for user in [ADMIN, WORKER, GUEST, IMPOSTOR] {
             run("kadmin.local", &format!("addprinc -randkey +requires_preauth {}", principal(user)))?;
             run("kadmin.local", &format!("ktadd -k {user}.keytab {}", principal(user)))?;
         }
         run("kadmin.local", &format!("modprinc -maxlife {}s {}", lifetime.as_secs(), principal(ADMIN)))?;
-        let process =
-            Process::spawn("krb5kdc", &["-n".to_owned()], configure).map_err(|error| failed().because(&error))?;
+        let process = Process::spawn("krb5kdc", &["-n".to_owned()], |it| configure(it, folder))
+            .map_err(|error| failed().because(&error))?;
         let listening = async {
             while tokio::net::TcpStream::connect(("127.0.0.1", port)).await.is_err() {
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -90,6 +95,13 @@ impl Kdc {
 
     pub(in crate::interop) fn java_option(&self) -> String {
         format!("-Djava.security.krb5.conf={}", self.folder.join("krb5.conf").display())
+    }
+
+    /// Writes the keytab of a further server, which is the super user too.
+    pub(in crate::interop) fn add_server(&self, host: &str, keytab: &Path) -> Result<(), Failure> {
+        let principal = format!("kafka/{host}@{REALM}");
+        administer(&self.folder, "kadmin.local", &format!("addprinc -randkey +requires_preauth {principal}"))?;
+        administer(&self.folder, "kadmin.local", &format!("ktadd -k {} {principal}", keytab.display()))
     }
 
     /// The keytab of a user, for a client that is not Java's.

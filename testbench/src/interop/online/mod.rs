@@ -21,7 +21,7 @@ mod settings;
 mod strangers;
 mod tools;
 mod tour;
-mod workload;
+pub(super) mod workload;
 
 use std::time::{Duration, Instant};
 
@@ -196,7 +196,6 @@ async fn go(mut lab: Lab, options: OnlineOptions) -> Result<Report, Failure> {
     let began = Instant::now();
     let login = login(&lab, options).await?;
     lab.java.extend(login.issuer().map(Issuer::java_option));
-    lab.zookeeper_release = options.zookeeper;
     let lab = &lab;
     let franz_go = if options.franz_go { Some(FranzGo::build(lab).await?) } else { None };
     let cluster = cluster(lab, options, &login).await?;
@@ -276,6 +275,7 @@ async fn cluster(lab: &Lab, options: OnlineOptions, login: &ControllersLogin) ->
     let mut spec = ClusterSpec::new(&kafka, 3);
     spec.brokers_of = Some(lab.kafka(options.from).await?);
     spec.chroot = "/kafka".to_owned();
+    spec.zookeeper = options.zookeeper;
     spec.extra = Properties::new()
         .with("inter.broker.protocol.version", options.from.line())
         .with("zookeeper.session.timeout.ms", 18_000)

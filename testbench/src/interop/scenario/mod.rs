@@ -1,4 +1,4 @@
-//! Chooses and runs the scenarios of `interop clients`, `interop faults` and `interop hostile`.
+//! Chooses and runs the scenarios of a part of `interop`.
 
 mod report;
 
@@ -93,8 +93,10 @@ mod tests {
 
     use super::*;
     use crate::interop::clients::CLIENTS;
+    use crate::interop::combined::COMBINED;
     use crate::interop::faults::FAULTS;
     use crate::interop::hostile::ATTACKS;
+    use crate::interop::kinds::KINDS;
 
     fn options(names: &[&str]) -> ScenarioOptions {
         ScenarioOptions { names: names.iter().map(|&name| name.to_owned()).collect(), program: None }
@@ -114,7 +116,7 @@ mod tests {
     #[test]
     fn every_scenario_is_documented() {
         let page = include_str!("../../../../docs/testbench.md");
-        for Scenario { name, .. } in FAULTS.scenarios.iter().chain(ATTACKS.scenarios).chain(CLIENTS.scenarios) {
+        for Scenario { name, .. } in [FAULTS, ATTACKS, CLIENTS, COMBINED, KINDS].iter().flat_map(|it| it.scenarios) {
             assert!(page.contains(&format!("\n| `{name}` |")), "docs/testbench.md has no row for {name}");
         }
     }

@@ -17,7 +17,22 @@ impl Plan {
     /// # Errors
     /// A tool fails.
     pub(in crate::interop) async fn prepare(&self, partitions: u32, replicas: u32) -> Result<(), Failure> {
-        let calls = self.calls(partitions, replicas).into_iter().map(|(program, arguments)| async move {
+        self.run_calls(self.calls(partitions, replicas)).await
+    }
+
+    /// The same without the rights, for an authorizer that has its own rules.
+    ///
+    /// # Errors
+    /// A tool fails.
+    pub(in crate::interop) async fn prepare_without_acls(&self, partitions: u32, replicas: u32) -> Result<(), Failure> {
+        self.run_calls(
+            self.calls(partitions, replicas).into_iter().filter(|(program, _)| *program != Program::Acls).collect(),
+        )
+        .await
+    }
+
+    async fn run_calls(&self, calls: Vec<(Program, Vec<String>)>) -> Result<(), Failure> {
+        let calls = calls.into_iter().map(|(program, arguments)| async move {
             let all = ["--bootstrap-server".to_owned(), self.plain_bootstrap.clone()].into_iter().chain(arguments);
             let run = self.kafka.run(program, &all.collect::<Vec<_>>(), "").await;
             run.map(drop).map_err(failed("can't create what the clients need"))

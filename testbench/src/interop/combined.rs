@@ -1,0 +1,199 @@
+//! Stopped brokers become nodes with both roles. No container runs: `KafkaDockerWrapper`, with which the image of Apache Kafka begins, turns
+//! the variables that `export` has printed into the file.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+
+use controller::failure::Failure;
+use kafka_config::kraft_mode::PASSWORD;
+use kafka_protocol::messages::UnregisterBrokerRequest;
+use serde_json::Value;
+use store_kraft::log::BACKUP;
+
+use super::boot::Booted;
+use super::lab::{failed, port};
+use super::scenario::{Catalog, Scenario};
+use super::source::Source;
+use crate::harness::{Cluster, CommandOutput, Operator, Run, Setup};
+use crate::kafka::{Kafka, KafkaConnection, KafkaServer, Program, Properties, Release, ServerSpec};
+
+pub(super) const COMBINED: Catalog = Catalog {
+    name: "combined",
+    scenarios: &[
+        Scenario { name: "one-of-3-9", labels: &[], run: |run| Box::pin(convert(run, Release::V3_9, 1, "confluent")) },
+        Scenario { name: "three-of-2-4", labels: &[], run: |run| Box::pin(convert(run, Release::V2_4, 3, "apache")) },
+        Scenario { name: "interrupted", labels: &[], run: |run| Box::pin(interrupt(run)) },
+    ],
+    sample: &["interrupted"],
+};
+
+type Variables = BTreeMap<String, String>;
+
+/// The containers of a cluster, by the brokers' ids from 0.
+struct Containers<'a> {
+    run: &'a Run,
+    variables: Vec<Variables>,
+    /// The addresses of their controllers.
+    addresses: Vec<String>,
+    export: Vec<String>,
+}
+
+impl<'a> Containers<'a> {
+    /// `prefix` is that of the old image's variables, and `image` the new one.
+    fn new(run: &'a Run, settings: &[Properties], prefix: &str, image: &str) -> Result<Self, Failure> {
+        let spell = |key: &str| {
+            format!("{prefix}{}", key.replace('_', "__").replace('-', "___").replace('.', "_").to_uppercase())
+        };
+        let mut this = Self { run, variables: Vec::new(), addresses: Vec::new(), export: Vec::new() };
+        let zookeeper = settings.first().and_then(|it| it.get("zookeeper.connect")).unwrap_or_default();
+        this.export =
+            ["export", "--combined", "--env", image, "--zookeeper", zookeeper, "--json"].map(str::to_owned).into();
+        let mut voters = Vec::new();
+        for (id, settings) in settings.iter().enumerate() {
+            let variables: Variables = settings.iter().map(|(key, value)| (spell(key), value.to_owned())).collect();
+            let (text, file): (String, _) =
+                (variables.iter().map(|(name, it)| format!("{name}={it}\n")).collect(), format!("{id}.env"));
+            fs::write(run.folder.join(&file), text).map_err(Failure::unwritten(&run.folder))?;
+            this.export.push(format!("--broker-env={id}={file}"));
+            this.variables.push(variables);
+            this.addresses.push(format!("localhost:{}", port()?));
+            voters.push(format!("{id}@{}", this.addresses[id]));
+        }
+        this.export.push(format!("--quorum-voters={}", voters.join(",")));
+        Ok(this)
+    }
+
+    async fn export(&self, more: &[&str]) -> Result<CommandOutput, Failure> {
+        let words: Vec<_> = self.export.iter().map(String::as_str).chain(more.iter().copied()).collect();
+        Operator::with_migration_file(self.run).run(&words).await
+    }
+
+    async fn require_export(&self, more: &[&str]) -> Result<Value, Failure> {
+        match self.export(more).await? {
+            output if output.succeeded() => Ok(output.object()),
+            output => Err(Failure::failed("`export` has failed").why(output.text)),
+        }
+    }
+
+    /// Changes a container's variables as `export` has said, and returns the file that the image makes of them.
+    async fn configure(&self, id: usize, exported: &Value, kafka: &Kafka) -> Result<PathBuf, Failure> {
+        let (old, changes) = (&self.variables[id], &exported["environments"][id.to_string()]);
+        let mut new = old.clone();
+        new.retain(|name, _| !changes["remove"].as_array().is_some_and(|all| all.iter().any(|it| it == name)));
+        for (name, value) in changes["set"].as_object().into_iter().flatten() {
+            let value = value.as_str().unwrap_or_default().replace(PASSWORD, "nodes-secret");
+            let former = value.strip_prefix("(the value of ").and_then(|it| old.get(it.trim_end_matches(')')));
+            new.insert(name.clone(), former.cloned().unwrap_or(value));
+        }
+        let folder = self.run.folder.join(format!("container-{id}"));
+        self.run.shell(&format!(
+            "mkdir -p container-{id}/default container-{id}/mounted && cd container-{id}/default && touch server.properties && \
+             echo '{{Configuration: {{Loggers: {{Root: {{}}}}}}}}' | tee log4j2.yaml >tools-log4j2.yaml"
+        ))?;
+        let mut wrapper = tokio::process::Command::new(kafka.java());
+        wrapper
+            .args(kafka.arguments(Program::DockerWrapper, &[]).map_err(Failure::failed)?)
+            .envs(new)
+            .current_dir(&folder);
+        wrapper
+            .args("setup --default-configs-dir default --mounted-configs-dir mounted --final-configs-dir .".split(' '));
+        let output = wrapper
+            .output()
+            .await
+            .map_err(|error| Failure::failed("KafkaDockerWrapper can't be run").because(&error))?;
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        // The image's script goes on in both cases.
+        match output.status.success() || said.contains("already formatted") {
+            true => Ok(folder.join("server.properties")),
+            false => Err(Failure::failed("KafkaDockerWrapper has failed").why(said)),
+        }
+    }
+}
+
+/// A cluster with every kind of metadata. It goes back once before it goes on.
+async fn convert(run: &Run, old: Release, brokers: i32, image: &str) -> Result<(), Failure> {
+    let (old, new) = (run.lab.kafka(old).await?, run.lab.kafka(Release::V4).await?);
+    let name = run.folder.join("cluster").display().to_string();
+    let mut source = Source::start(&run.lab, &name, &old, &new, brokers, 6).await?;
+    let settings: Vec<_> = source.cluster.brokers.iter().map(|it| it.spec().properties.clone()).collect();
+    let mut containers = Containers::new(run, &settings, "KAFKA_", image)?;
+    let alive = containers.export(&[]).await?;
+    run.check("a cluster that runs is refused", alive.was_refused(), "it is");
+    containers.export.push(format!("--zookeeper-config={name}/broker-0.properties"));
+
+    source.cluster.stop_brokers().await?;
+    // Kafka deletes its lock file when it stops.
+    let list_files =
+        || source.files().map(|all| Vec::from_iter(all.into_iter().filter(|(path, _)| !path.ends_with(".lock"))));
+    let files = list_files()?;
+    containers.require_export(&[]).await?;
+    containers.require_export(&["--undo"]).await?;
+    run.check("after --undo every file is as before", list_files()? == files, format_args!("{} files", files.len()));
+
+    let exported = containers.require_export(&[]).await?;
+    source.cluster.zookeeper.kill();
+    let mut nodes = Vec::new();
+    for id in 0..settings.len() {
+        let spec = ServerSpec::new(&new, format!("node-{id}"), &run.folder, Properties::new());
+        let file = Some(containers.configure(id, &exported, &new).await?);
+        nodes.push(KafkaServer::launch(ServerSpec { file, ..spec }).map_err(failed("a node does not start"))?);
+    }
+    let booted = Booted::of_nodes(nodes, &source.cluster, &new).await?;
+    let differences = booted.differences(&source.expected(&exported), &source.made).await?;
+    let (shown, messages): (usize, usize) =
+        (source.before.counts().values().sum(), source.made.messages.values().map(Vec::len).sum());
+    let seen = format!("{shown} things that tools show, {messages} messages {}", differences.join("; "));
+    run.check(
+        "Kafka 4 has the metadata, the logins, the offsets and the messages",
+        differences.is_empty(),
+        seen.trim_end(),
+    );
+    let strays = run.shell("find cluster -name '*-stray'")?;
+    let written = exported["without_topic_id"].as_array().map_or(0, Vec::len);
+    run.check("no replica is set aside", strays.is_empty(), format_args!("{written} topic ids were written {strays}"));
+    let stranger = async {
+        KafkaConnection::open(&containers.addresses[0]).await?.ask(&UnregisterBrokerRequest::default(), 0).await
+    }
+    .await;
+    run.check("the controller answers no client without a login", stranger.is_err(), format_args!("{stranger:?}"));
+    let late = containers.export(&["--undo"]).await?;
+    run.check(
+        "it can no longer be undone",
+        late.was_refused() && late.text.contains("has been written to"),
+        "it is refused",
+    );
+    Ok(())
+}
+
+/// The two states that a kill can leave, from Bitnami's variables to Apache's.
+async fn interrupt(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+    cluster.fill_topic("before", &[&[0, 1], &[1, 0]], 100).await?;
+    let settings: Vec<_> = cluster.brokers.iter().map(|it| it.settings.clone()).collect();
+    let containers = Containers::new(run, &settings, "KAFKA_CFG_", "apache")?;
+    let export_until = async |cluster: &mut Cluster<'_>, converted: usize| {
+        for broker in &mut cluster.brokers {
+            broker.stop().await?;
+        }
+        let exported = containers.require_export(&[]).await?;
+        for id in converted..2 {
+            run.shell(&format!("cd broker-{id}-disk-0 && cp {BACKUP} meta.properties"))?;
+        }
+        Ok::<_, Failure>(exported)
+    };
+    run.step("the export ends before the first meta.properties, and the old release starts");
+    export_until(&mut cluster, 0).await?;
+    cluster.start_together(&[0, 1]).await?;
+    cluster.fill_topic("meanwhile", &[&[0, 1]], 100).await?;
+    cluster.check_works().await?;
+
+    run.step("it is repeated, ends after the first meta.properties, and the new release starts");
+    let (exported, new) = (export_until(&mut cluster, 1).await?, run.lab.kafka(Release::V4).await?);
+    cluster.zookeeper.server.kill();
+    for (id, broker) in cluster.brokers.iter_mut().enumerate() {
+        broker.launch_release(&new, Some(containers.configure(id, &exported, &new).await?))?;
+    }
+    cluster.wait_until_in_sync().await?;
+    cluster.check_works().await
+}

@@ -1,0 +1,45 @@
+//! Kinds of clusters that need more than the usual: each goes half-way, back, and then to Kafka 4's own controllers with the
+//! commands of README, while clients produce, consume and use transactions.
+
+mod control_plane;
+mod crossing;
+mod plugins;
+mod rights;
+mod translated;
+
+use store_zk::testkit::ZooKeeperRelease;
+
+use self::crossing::{Crossing, usual_spec};
+use self::plugins::Classes;
+use super::scenario::{Catalog, Scenario};
+use crate::harness::Run;
+
+pub(super) const KINDS: Catalog = Catalog {
+    name: "kinds",
+    scenarios: &[
+        Scenario { name: "old-zookeeper", labels: &[], run: |run| Box::pin(cross_on_zookeeper_3_4(run)) },
+        Scenario { name: "control-plane-mtls", labels: &[], run: |run| Box::pin(control_plane::with_mtls(run)) },
+        Scenario {
+            name: "control-plane-kerberos",
+            labels: &[],
+            run: |run| Box::pin(control_plane::with_kerberos(run)),
+        },
+        Scenario {
+            name: "own-authorizer",
+            labels: &[],
+            run: |run| Box::pin(plugins::run(run, Classes::OwnAuthorizer)),
+        },
+        Scenario { name: "own-builder", labels: &[], run: |run| Box::pin(plugins::run(run, Classes::OwnBuilder)) },
+        Scenario {
+            name: "opa-authorizer",
+            labels: &[],
+            run: |run| Box::pin(plugins::run(run, Classes::OpaAndBuilder)),
+        },
+        Scenario { name: "translated-addresses", labels: &[], run: |run| Box::pin(translated::run(run)) },
+    ],
+    sample: &["own-authorizer"],
+};
+
+async fn cross_on_zookeeper_3_4(run: &Run) -> Result<(), controller::failure::Failure> {
+    Crossing::begin(run, usual_spec(run, ZooKeeperRelease::V3_4).await?, &[], &[]).await?.finish().await
+}

@@ -1,0 +1,154 @@
+//! Authorizers and a principal builder that are not Kafka's own.
+
+use std::convert::Infallible;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use controller::failure::{Failure, blocking};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::{Request, Response};
+use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
+use store_zk::testkit::{Artifact, ZooKeeperRelease, class_path, maven_jars};
+use tokio::task::JoinSet;
+
+use super::crossing::{Crossing, usual_spec};
+use crate::harness::Run;
+use crate::kafka::Release;
+use crate::kafka::compiler::{compile, compiler_artifact};
+
+const SOURCES: [(&str, &str); 2] = [
+    ("ListAuthorizer.java", include_str!("../../../java/plugins/ListAuthorizer.java")),
+    ("SwappingBuilder.java", include_str!("../../../java/plugins/SwappingBuilder.java")),
+];
+
+/// The names of those whom an authorizer with its own rules allows everything, a line for each.
+const ALLOWED: &str = "allowed-users";
+
+/// The classes of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Classes {
+    OwnAuthorizer,
+    /// Beside Kafka's ACLs.
+    OwnBuilder,
+    /// The authorizer of Open Policy Agent, from Maven.
+    OpaAndBuilder,
+}
+
+pub(super) async fn run(run: &Run, classes: Classes) -> Result<(), Failure> {
+    let has_builder = classes != Classes::OwnAuthorizer;
+    let (mut spec, mut jars) = (usual_spec(run, ZooKeeperRelease::default()).await?, vec![build_jar(run).await?]);
+    run.shell(&format!("printf '%s\\n' ANONYMOUS kafka admin worker >{ALLOWED}"))?;
+    let (url, _policies) = serve_policies(run.folder.join(ALLOWED)).await?;
+    match classes {
+        Classes::OwnAuthorizer => {
+            spec.extra.set("authorizer.class.name", "plugins.ListAuthorizer");
+            spec.extra.set("allowed.users.file", run.folder.join(ALLOWED).display());
+            // The class reads neither, and so the controllers must not.
+            spec.extra.set("super.users", "User:guest");
+            spec.extra.set("allow.everyone.if.no.acl.found", true);
+        }
+        Classes::OwnBuilder => {}
+        Classes::OpaAndBuilder => {
+            jars.extend(fetch_opa(run).await?);
+            spec.extra.set("authorizer.class.name", "org.openpolicyagent.kafka.OpaAuthorizer");
+            spec.extra.set("opa.authorizer.url", url);
+            spec.extra.set("super.users", "User:kafka");
+        }
+    }
+    if has_builder {
+        spec.extra.set("principal.builder.class", "plugins.SwappingBuilder");
+    }
+    let mut crossing = Crossing::begin(run, spec, &[], &jars).await?;
+    if has_builder {
+        (crossing.users.admin, crossing.users.guests) = ("root", &["guest", "admin"]);
+    }
+
+    run.shell("mv kafka-4/libs/plugins.jar aside.jar")?;
+    let check = crossing.check().await?;
+    run.shell("mv aside.jar kafka-4/libs/plugins.jar")?;
+    for code in ["NAMED_USERS_ONLY", "CLASS_MISSING  machine"] {
+        run.check(&format!("`check` blocks with {code}"), check.was_refused() && check.text.contains(code), "it does");
+    }
+    let admins = if has_builder { "Login:root;User:admin" } else { "User:admin" };
+    crossing
+        .machines
+        .edit_file(r#""zk2kraft.admin.users" = """#, &format!(r#""zk2kraft.admin.users" = "{admins}""#))?;
+    crossing.machines.edit_file("\n[controllers]", "accept = [\"NAMED_USERS_ONLY\"]\n[controllers]")?;
+    if classes == Classes::OwnAuthorizer {
+        allow_controllers_user(run, &crossing).await?;
+    }
+    crossing.restart_brokers().await?;
+    if classes == Classes::OwnAuthorizer {
+        run.shell(&format!("sed -i s/^controller-/former-/ {ALLOWED}"))?;
+        let migrate = crossing.machines.run(&mut crossing.cluster, &["migrate", "--yes"]).await?;
+        let is_refused = migrate.was_refused() && migrate.text.contains("was refused ClusterAction");
+        run.check("nothing is finalized once the class refuses that user again", is_refused, migrate);
+        run.shell(&format!("sed -i s/^former-/controller-/ {ALLOWED}"))?;
+    }
+    crossing.hand_over().await
+}
+
+/// Follows the advice of `check`.
+async fn allow_controllers_user(run: &Run, crossing: &Crossing<'_>) -> Result<(), Failure> {
+    let check = crossing.check().await?;
+    let user = check.text.split_once("will log in there as ").and_then(|(_, rest)| Some(rest.split_once(':')?.0));
+    let is_named = check.was_refused() && check.text.contains("PLUGIN_TRIAL_FAILED") && user.is_some();
+    run.check(
+        "`check` finds that the class would refuse the user of Kafka's controllers",
+        is_named,
+        user.unwrap_or(&check.text),
+    );
+    run.shell(&format!("echo {} >>{ALLOWED}", user.unwrap_or_default())).map(drop)
+}
+
+async fn build_jar(run: &Run) -> Result<PathBuf, Failure> {
+    let (kafka, folder, shell) = (run.lab.kafka(Release::V3_9).await?, run.folder.clone(), run.lab.shell().clone());
+    blocking("the plug-ins were not compiled", move || {
+        let compiler =
+            maven_jars("compiler", &[compiler_artifact()], &|line| shell.note(line)).map_err(Failure::failed)?;
+        compile(kafka.java(), &format!("{}:{}", class_path(&compiler), kafka.class_path()), &SOURCES, &folder)
+            .map_err(Failure::failed)
+    })
+    .await?;
+    run.shell("python3 -m zipfile -c plugins.jar classes/plugins")?;
+    Ok(run.folder.join("plugins.jar"))
+}
+
+/// The plug-in, and the libraries that it needs and Kafka 4 no longer has.
+async fn fetch_opa(run: &Run) -> Result<Vec<PathBuf>, Failure> {
+    let (kafka, shell) = (run.lab.kafka(Release::V4).await?, run.lab.shell().clone());
+    let plugin = Artifact {
+        without: &["org.apache.kafka"],
+        ..Artifact::new("org.openpolicyagent.kafka", "opa-authorizer", "1.5.1")
+    };
+    let fetch = move || maven_jars("opa-authorizer", &[plugin], &|line| shell.note(line)).map_err(Failure::failed);
+    let mut jars = blocking("the plug-in was not fetched", fetch).await?;
+    let library = |jar: &Path| Some(jar.file_name()?.to_str()?.rsplit_once('-')?.0.to_owned());
+    jars.retain(|jar| !kafka.class_path().split(':').any(|it| library(Path::new(it)) == library(jar)));
+    Ok(jars)
+}
+
+/// Answers the questions of that plug-in from the list in this file. Returns its URL, and the task that serves it.
+async fn serve_policies(allowed: PathBuf) -> Result<(String, JoinSet<()>), Failure> {
+    let deaf = |error| Failure::failed("the policy server can't listen").because(&error);
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.map_err(deaf)?;
+    let (url, mut serving) = (format!("http://{}/allow", listener.local_addr().map_err(deaf)?), JoinSet::new());
+    serving.spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let allowed = allowed.clone();
+            let service = hyper::service::service_fn(move |request| decide(request, allowed.clone()));
+            tokio::spawn(hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+        }
+    });
+    Ok((url, serving))
+}
+
+async fn decide(request: Request<Incoming>, allowed: PathBuf) -> Result<Response<Full<Bytes>>, Infallible> {
+    let body = request.into_body().collect().await.map(|it| it.to_bytes()).unwrap_or_default();
+    let question: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let name = &question["input"]["requestContext"]["principal"]["name"];
+    let is_allowed = std::fs::read_to_string(allowed).unwrap_or_default().lines().any(|it| name == it);
+    Ok(Response::new(Full::from(json!({"result": is_allowed}).to_string())))
+}

@@ -1,0 +1,160 @@
+//! What an administrator, and users without rights, can do at every node that a broker lists.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
+use broker_service::Secret;
+use broker_service::channel::{ChannelSecurity, SaslCredentials, SaslMechanism, ask_broker};
+use kafka_config::split_address;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{
+    AllocateProducerIdsRequest, CreateAclsRequest, CreateTopicsRequest, DeleteTopicsRequest,
+    IncrementalAlterConfigsRequest, MetadataRequest,
+};
+use kafka_protocol::protocol::Request;
+use metadata_core::id::NodeId;
+use metadata_core::image::Endpoint;
+
+use crate::harness::{FIRST_CONTROLLER, REACTION_MAX, Run, eventually, topic_name};
+
+/// Every user's password. It protects nothing.
+pub(super) const PASSWORD: &str = "users-secret";
+
+const SASL_PLAINTEXT: i16 = 2;
+
+/// The users of a listener with PLAIN.
+pub(super) struct Users {
+    /// The last broker's address there. It is restarted last, and lists the controller until then.
+    bootstrap: Endpoint,
+    /// The login of a user who may do everything.
+    pub(super) admin: &'static str,
+    /// Those of users who may do nothing.
+    pub(super) guests: &'static [&'static str],
+    /// The host that every node must be listed with, if there is one.
+    pub(super) listed_host: Option<&'static str>,
+    topics: Cell<u32>,
+}
+
+async fn ask<R: Request>(node: &Endpoint, user: &str, request: &R, version: i16) -> Result<R::Response, String> {
+    let login =
+        SaslCredentials { mechanism: SaslMechanism::Plain, user: user.to_owned(), password: Secret::new(PASSWORD) };
+    ask_broker(node, &ChannelSecurity::default().with_sasl(login), NodeId::NONE, request, version).await
+}
+
+fn endpoint(host: &str, port: u16) -> Endpoint {
+    Endpoint { host: host.to_owned(), port, security_protocol: SASL_PLAINTEXT }
+}
+
+impl Users {
+    pub(super) fn at(bootstrap: &str) -> Self {
+        let (host, port) = bootstrap.rsplit(',').next().and_then(split_address).unwrap_or_default();
+        Self {
+            bootstrap: endpoint(host, port),
+            admin: "admin",
+            guests: &["guest"],
+            listed_host: None,
+            topics: Cell::new(0),
+        }
+    }
+
+    /// The nodes, and the one that is named as the controller.
+    async fn list_nodes(&self) -> (BTreeMap<i32, Endpoint>, i32) {
+        let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+        let answer = ask(&self.bootstrap, self.admin, &request, 9).await.unwrap_or_default();
+        let nodes = answer.brokers.iter().map(|it| (it.node_id.0, endpoint(&it.host, it.port.try_into().unwrap_or(0))));
+        (nodes.collect(), answer.controller_id.0)
+    }
+
+    async fn create_topic(&self, node: &Endpoint, user: &str) -> Option<i16> {
+        let name = topic_name(&format!("by-{user}-{}", self.topics.replace(self.topics.get() + 1)));
+        let topic = CreatableTopic::default().with_name(name).with_num_partitions(1).with_replication_factor(2);
+        let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
+        Some(ask(node, user, &request, 5).await.ok()?.topics.first()?.error_code)
+    }
+
+    /// Each request with its error code; `None` if the connection was closed.
+    async fn trespass(&self, node: &Endpoint, user: &str) -> [(&'static str, Option<i16>); 6] {
+        const TOPIC: &str = "work-plain";
+        let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(TOPIC)]).with_timeout_ms(10_000);
+        let config =
+            AlterableConfig::default().with_name("max.compaction.lag.ms".into()).with_value(Some("9999999".into()));
+        let resource = AlterConfigsResource::default().with_resource_type(2).with_resource_name(TOPIC.into());
+        let alter = IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])]);
+        // Everything on that topic, from any host.
+        let acl =
+            AclCreation::default().with_resource_type(2).with_resource_name(TOPIC.into()).with_resource_pattern_type(3);
+        let acl = acl.with_principal("User:*".into()).with_host("*".into()).with_operation(2).with_permission_type(3);
+        let grant = CreateAclsRequest::default().with_creations(vec![acl]);
+        let ids = AllocateProducerIdsRequest::default();
+        let topics = MetadataRequest::default().with_topics(None);
+        let hidden = ResponseError::TopicAuthorizationFailed.code();
+        [
+            ("create a topic", self.create_topic(node, user).await),
+            (
+                "delete one",
+                ask(node, user, &delete, 4).await.ok().and_then(|it| Some(it.responses.first()?.error_code)),
+            ),
+            (
+                "change its configs",
+                ask(node, user, &alter, 1).await.ok().and_then(|it| Some(it.responses.first()?.error_code)),
+            ),
+            (
+                "grant a right",
+                ask(node, user, &grant, 2).await.ok().and_then(|it| Some(it.results.first()?.error_code)),
+            ),
+            ("act as a broker", ask(node, user, &ids, 0).await.ok().map(|it| it.error_code)),
+            (
+                "list topics",
+                ask(node, user, &topics, 9).await.ok().map(|it| if it.topics.is_empty() { hidden } else { 0 }),
+            ),
+        ]
+    }
+
+    /// Checks both kinds of users in this stage.
+    pub(super) async fn check_rights(&self, run: &Run, stage: &str) {
+        use ResponseError::{ClusterAuthorizationFailed, NotController, TopicAuthorizationFailed};
+        let (mut nodes, mut served) = (BTreeMap::new(), Vec::new());
+        let is_served = eventually(REACTION_MAX, async || {
+            let controller;
+            (nodes, controller) = self.list_nodes().await;
+            served.clear();
+            for (id, node) in &nodes {
+                served.extend((self.create_topic(node, self.admin).await == Some(0)).then_some(*id));
+            }
+            // Beside our controller, the broker in KRaft mode must forward it.
+            served.contains(&controller)
+                && (stage != "half-way" || (served.contains(&0) && controller >= FIRST_CONTROLLER))
+        })
+        .await;
+        let seen = format!("at {served:?} of {:?}", Vec::from_iter(nodes.keys()));
+        run.check(&format!("{stage}: the administrator creates a topic"), is_served, seen);
+        if let Some(host) = self.listed_host {
+            let hosts = Vec::from_iter(nodes.values().map(|it| it.host.as_str()));
+            run.check(
+                &format!("{stage}: every node is listed at {host}"),
+                hosts.iter().all(|it| *it == host),
+                hosts.join(", "),
+            );
+        }
+        let refusals = [TopicAuthorizationFailed, ClusterAuthorizationFailed, NotController].map(|it| it.code());
+        let (mut refused, mut closed, mut wrong) = (0, 0, Vec::new());
+        for (user, (id, node)) in self.guests.iter().flat_map(|user| nodes.iter().map(move |node| (user, node))) {
+            for (what, code) in self.trespass(node, user).await {
+                match code {
+                    None => closed += 1,
+                    Some(code) if refusals.contains(&code) => refused += 1,
+                    Some(code) => wrong.push(format!("{user} could {what} at {id} (error {code})")),
+                }
+            }
+        }
+        let seen = if wrong.is_empty() {
+            format!("{refused} requests refused, {closed} not answered")
+        } else {
+            wrong.join("; ")
+        };
+        run.check(&format!("{stage}: a user without rights can do nothing"), wrong.is_empty() && refused > 0, seen);
+    }
+}

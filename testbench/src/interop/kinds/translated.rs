@@ -1,0 +1,73 @@
+//! Brokers and controllers behind a load balancer, on ZooKeeper 3.9.
+
+use controller::failure::Failure;
+use store_zk::testkit::ZooKeeperRelease;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+
+use super::crossing::{BROKERS, Crossing, plain_logins, usual_spec};
+use super::rights::Users;
+use crate::harness::{HOSTS, Run};
+use crate::interop::lab::port;
+use crate::kafka::Properties;
+
+const BALANCER: &str = "127.0.0.20";
+
+/// A port for each server, as a load balancer has for Kafka.
+#[derive(Default)]
+struct LoadBalancer(JoinSet<()>);
+
+impl LoadBalancer {
+    /// Chooses a port on `host`, and returns that address with the one in front of it.
+    async fn add(&mut self, host: &str) -> Result<(String, String), Failure> {
+        let (behind, front) = (format!("{host}:{}", port()?), format!("{BALANCER}:{}", port()?));
+        let listener = TcpListener::bind(&front)
+            .await
+            .map_err(|error| Failure::failed(format!("can't listen at {front}")).because(&error))?;
+        let target = behind.clone();
+        self.0.spawn(async move {
+            while let Ok((mut client, _)) = listener.accept().await {
+                let target = target.clone();
+                tokio::spawn(async move {
+                    tokio::io::copy_bidirectional(&mut client, &mut TcpStream::connect(target).await?).await
+                });
+            }
+        });
+        Ok((behind, front))
+    }
+}
+
+pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let (mut spec, mut balancer, mut bootstrap) =
+        (usual_spec(run, ZooKeeperRelease::V3_9).await?, LoadBalancer::default(), String::new());
+    spec.extra.set(
+        "listener.security.protocol.map",
+        "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,EXTERNAL:SASL_PLAINTEXT",
+    );
+    spec.extra.set("listener.name.external.sasl.enabled.mechanisms", "PLAIN");
+    spec.extra.set("listener.name.external.plain.sasl.jaas.config", plain_logins());
+    for id in 0..BROKERS {
+        let (behind, front) = balancer.add("localhost").await?;
+        let own = Properties::new().with("listeners", format!("EXTERNAL://{behind}"));
+        spec.own.insert(id, own.with("advertised.listeners", format!("EXTERNAL://{front}")));
+        bootstrap = front;
+    }
+    let mut crossing = Crossing::begin(run, spec, &[], &[]).await?;
+    crossing.users = Users::at(&bootstrap);
+    crossing.users.listed_host = Some(BALANCER);
+    let is_warned =
+        async |crossing: &Crossing<'_>| Ok::<_, Failure>(crossing.check().await?.text.contains("RELAY_UNTRANSLATED"));
+    run.check("`check` notices the load balancer", is_warned(&crossing).await?, "RELAY_UNTRANSLATED");
+    let mut lines = String::new();
+    for listener in ["EXTERNAL", "SASL_PLAINTEXT", "CONTROLLER"] {
+        let mut addresses = Vec::new();
+        for host in HOSTS {
+            addresses.push(balancer.add(host).await?);
+        }
+        let (listen, advertise): (Vec<_>, Vec<_>) = addresses.into_iter().unzip();
+        lines.push_str(&format!("{listener} = {{ listen = {listen:?}, advertise = {advertise:?} }}\n"));
+    }
+    crossing.machines.edit_file("\n[brokers]", &format!("\n[controllers.addresses]\n{lines}[brokers]"))?;
+    run.check("its advice ends the warning", !is_warned(&crossing).await?, "it is gone");
+    crossing.finish().await
+}
