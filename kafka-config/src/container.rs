@@ -61,7 +61,9 @@ fn key_of(variable: &str) -> Option<String> {
         return Some(key.replace("sasl.ssl", "sasl_ssl").replace("sasl.plaintext", "sasl_plaintext"));
     }
     let rest = variable.strip_prefix(PREFIX)?;
-    let is_setting = !rest.ends_with("_OPTS") && !NO_SETTINGS.iter().any(|it| rest.starts_with(it));
+    // Images have a `log.dirs`, which overrides `log.dir`, and Bitnami's means its folder for Log4j by this one.
+    let is_setting =
+        rest != "LOG_DIR" && !rest.ends_with("_OPTS") && !NO_SETTINGS.iter().any(|it| rest.starts_with(it));
     is_setting.then(|| rest.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_"))
 }
 
@@ -106,8 +108,11 @@ impl ContainerEnvironment {
 
     /// The configuration that the image makes of them, as far as it differs from Kafka's defaults.
     pub fn to_config(&self) -> BrokerConfig {
-        let mut config = self.settings().fold(Properties::new(), |all, (_, key, value)| all.with(&key, value));
-        if config.get("log.dirs").or(config.get("log.dir")).is_none() {
+        // Bitnami's image skips empty variables.
+        let settings = self.settings().filter(|(_, _, value)| !value.is_empty() || !self.is_bitnamis());
+        let mut config = settings.fold(Properties::new(), |all, (_, key, value)| all.with(&key, value));
+        config.remove("log.dir");
+        if config.get("log.dirs").is_none() {
             config.set("log.dirs", if self.is_bitnamis() { "/bitnami/kafka/data" } else { "/var/lib/kafka/data" });
         }
         if let (None, Some(advertised), false) =
@@ -186,8 +191,7 @@ mod tests {
 
     #[test]
     fn what_an_image_adds_by_itself_is_known() {
-        let text =
-            "KAFKA_ADVERTISED_LISTENERS=A://k:1, B://localhost:2\nKAFKA_HEAP_OPTS=x\nKAFKA_PORT=tcp://k:1\nPATH=/bin";
+        let text = "KAFKA_ADVERTISED_LISTENERS=A://k:1, B://localhost:2\nKAFKA_HEAP_OPTS=x\nKAFKA_PORT=tcp://k:1\nKAFKA_LOG_DIR=/l\nPATH=/bin";
         let config = ContainerEnvironment::parse(text).to_config();
         let expected = [
             ("advertised.listeners", "A://k:1, B://localhost:2"),
@@ -201,9 +205,14 @@ mod tests {
     fn the_page_shows_what_is_printed() {
         let blocks = include_str!("../../docs/containers.md").split("```yaml").skip(1);
         let mut variables = blocks.map(|block| {
-            let lines = block.split("```").next().unwrap().lines().filter_map(|line| line.trim().split_once(": "));
+            let lines = block
+                .split("```")
+                .next()
+                .unwrap()
+                .lines()
+                .filter_map(|line| line.trim().strip_prefix("- ")?.split_once('='));
             let lines = lines.filter(|(name, _)| name.starts_with(PREFIX) || *name == "CLUSTER_ID");
-            lines.map(|(name, value)| (name.to_owned(), value.trim_matches('"').to_owned())).collect::<BTreeMap<_, _>>()
+            lines.map(|(name, value)| (name.to_owned(), value.to_owned())).collect::<BTreeMap<_, _>>()
         });
         let (mut before, after) = (variables.next().unwrap(), variables.next().unwrap());
         let (old, id) = (ContainerEnvironment(before.clone()), NodeId(1));
@@ -218,14 +227,14 @@ mod tests {
     fn only_what_differs_is_named_and_no_secret_is_shown() {
         let old = ContainerEnvironment::parse(
             "KAFKA_BROKER_ID=1\nKAFKA_CFG_NUM_PARTITIONS=3\nKAFKA_CFG_SSL_KEY_PASSWORD=hush\nKAFKA_CFG_OWN_BEARER=shush\n\
-             KAFKA_ZOOKEEPER_USER=z\nKAFKA_CLIENT_USERS=u\nKAFKA_HEAP_OPTS=x",
+             KAFKA_ZOOKEEPER_USER=z\nKAFKA_CLIENT_USERS=u\nKAFKA_HEAP_OPTS=x\nKAFKA_CFG_LISTENERS=\nKAFKA_LOG_DIR=/l",
         );
         let new = old.to_config().without_zookeeper().with("node.id", 1);
         let same = old.list_changes(&new, Bitnami, "id");
-        assert_eq!(same.remove, ["KAFKA_BROKER_ID", "KAFKA_ZOOKEEPER_USER"]);
+        assert_eq!(same.remove, ["KAFKA_BROKER_ID", "KAFKA_CFG_LISTENERS", "KAFKA_ZOOKEEPER_USER"]);
         assert!(same.set.keys().eq(["KAFKA_CFG_LOG_DIRS", "KAFKA_CFG_NODE_ID", "KAFKA_CLUSTER_ID"]), "{same:?}");
         let other = old.list_changes(&new, Apache, "id");
-        assert_eq!((other.remove.len(), other.set.len()), (6, 6), "{other:?}");
+        assert_eq!((other.remove.len(), other.set.len()), (7, 6), "{other:?}");
         assert_eq!(other.set["KAFKA_SSL_KEY_PASSWORD"], "(the value of KAFKA_CFG_SSL_KEY_PASSWORD)");
         assert!(!format!("{other:?}").contains("hush"), "{other:?}");
     }

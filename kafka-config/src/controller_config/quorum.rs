@@ -128,7 +128,7 @@ impl QuorumConfig {
         let is_used = |name: &&String| **name == config.listener_name || config.relays.contains_key(*name);
         if let Some(name) = config.bound_addresses.keys().find(|name| !is_used(name)) {
             let why = format!(
-                "{name} is neither the controllers' listener {}, which {} names, nor has it addresses in {}",
+                "{name} is neither the controllers' listener {} ({}) nor a relay ({})",
                 config.listener_name,
                 keys::LISTENER_NAMES,
                 keys::relay(name)

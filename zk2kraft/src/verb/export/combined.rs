@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use controller::failure::Failure;
+use controller::{LogOnDisk, PARTITION_DIR};
 use kafka_config::Voters;
 use kafka_config::container::{ContainerImage, EnvironmentChanges};
 use kafka_config::kraft_mode::{needed_at_start, propose_voters, shown};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use serde_json::json;
-use store_kraft::log::is_metadata_log_used;
+use store_kraft::log::{BrokerDir, MetaPropertiesVersion, is_metadata_log_used};
 
 use super::Args;
 use super::named_brokers::NamedBrokers;
@@ -26,21 +27,36 @@ pub(super) struct CombinedQuorum {
     pub(super) metadata_dirs: Vec<PathBuf>,
 }
 
-/// The reasons against touching these directories at all. A metadata log that an earlier export has left no longer counts afterwards.
-pub(super) fn find_used_logs(brokers: &mut NamedBrokers) -> Result<Vec<String>, Failure> {
+/// Refuses directories on which Kafka has run in KRaft mode, before ZooKeeper's outdated metadata can suggest anything else. A metadata log that
+/// an earlier export has left no longer counts afterwards.
+pub(super) fn refuse_used_logs(brokers: &mut NamedBrokers) -> Result<(), Failure> {
     let mut reasons = Vec::new();
     for dir in brokers.logs.iter_mut().flat_map(|it| &mut it.dirs) {
         dir.has_metadata_log = false;
         if is_metadata_log_used(&dir.path)? {
-            reasons.push(format!(
-                "{}/__cluster_metadata-0 has been written to. If Kafka has started on it in KRaft mode, ZooKeeper no longer has the cluster's \
-                 metadata: go on with the new release. If it is left from a migration that was rolled back, move that directory out of \
-                 the volume. If it is a topic of yours, delete that topic",
-                dir.path.display()
-            ));
+            reasons.push(format!("{}/__cluster_metadata-0 has been written to", dir.path.display()));
         }
     }
-    Ok(reasons)
+    match reasons.is_empty() {
+        true => Ok(()),
+        false => Err(Failure::blocked("ZooKeeper may no longer have this cluster's metadata, so nothing was changed")
+            .whys(reasons)
+            .next("if Kafka has started here in KRaft mode, the migration is done: go on with the new release, and move nothing")
+            .next(
+                "only if the brokers last ran on ZooKeeper is that directory left from a migration that was rolled back, or a topic of \
+                 yours: move it out of the volume, or delete that topic",
+            )),
+    }
+}
+
+fn find_unnamed_brokers(args: &Args, brokers: &NamedBrokers, image: &MetadataImage) -> Vec<String> {
+    let is_left_out = |id: &NodeId| !brokers.logs.iter().any(|it| it.id == *id) && !args.absent_broker.contains(&id.0);
+    let explain = |id| {
+        format!(
+            "broker {id} has replicas: name it too, because all volumes are changed at once; or, if it is gone for good, use --absent-broker {id}"
+        )
+    };
+    image.topics().tally().brokers().filter(is_left_out).map(explain).collect()
 }
 
 /// Chooses the voters, and adds to `reasons` whatever could leave a node without its metadata, or a replica without its topic.
@@ -52,13 +68,7 @@ pub(super) fn plan_quorum(
 ) -> CombinedQuorum {
     let named: BTreeSet<NodeId> = brokers.logs.iter().map(|it| it.id).collect();
     // Two nodes that were left out could elect one of themselves, with empty metadata.
-    let is_absent = |id: &NodeId| args.absent_broker.contains(&id.0);
-    reasons.extend(image.topics().tally().brokers().filter(|id| !named.contains(id) && !is_absent(id)).map(|id| {
-        format!("broker {id} has replicas: name it too, because all volumes are converted at once; or, if it is gone for good, use --absent-broker {id}")
-    }));
-    reasons.extend(named.iter().filter(|id| !brokers.configs.iter().any(|(it, _)| it == *id)).map(|id| {
-        format!("the settings of broker {id} are not known: name them with --broker-env or --broker-config")
-    }));
+    reasons.extend(find_unnamed_brokers(args, brokers, image));
     reasons.extend(judged.conversions.iter().filter(|it| it.is_new).map(|it| {
         format!(
             "{} was never used by a broker: name the directory in the volume that has meta.properties",
@@ -98,9 +108,14 @@ pub(super) fn run_steps(steps: Vec<VolumeStep<'_>>) -> Result<(), Failure> {
 /// `--undo`, which needs no ZooKeeper.
 pub(super) fn undo(args: &Args) -> VerbResult {
     let mut brokers = NamedBrokers::read(args)?;
-    let mut reasons = find_used_logs(&mut brokers)?;
+    refuse_used_logs(&mut brokers)?;
     let dirs: Vec<_> = brokers.logs.iter().flat_map(|it| &it.dirs).collect();
-    reasons.extend(brokers.find_foreign_owners());
+    let mut reasons: Vec<_> = brokers.find_foreign_owners().collect();
+    // Kafka may have run on the others. Beside a converted `meta.properties` a log is complete, and names them.
+    let is_converted = |dir: &BrokerDir| matches!(dir.properties, Some((MetaPropertiesVersion::V1, _)));
+    if let Some(dir) = dirs.iter().find(|it| is_converted(it) && it.path.join(PARTITION_DIR).exists()) {
+        reasons.extend(find_unnamed_brokers(args, &brokers, &LogOnDisk::read(&dir.path, None)?.image));
+    }
     reasons.extend(
         dirs.iter().filter_map(|it| Some(format!("{} is in use by {}", it.path.display(), it.held_by.as_ref()?))),
     );
@@ -115,11 +130,25 @@ pub(super) fn undo(args: &Args) -> VerbResult {
     let cluster_id = dirs.iter().filter_map(|it| Some(it.properties.as_ref()?.1.cluster_id.as_str())).max();
     run_steps(list_undo_steps(&brokers.logs, cluster_id.unwrap_or_default()))?;
     let paths: Vec<_> = dirs.iter().map(|it| it.path.display().to_string()).collect();
-    let said = format!("as before the export: {}", paths.join(", "));
+    let said = format!("restored {}", paths.join(", "));
     Ok(Outcome::done()
         .say(said)
         .say("next: start the brokers with the old release and the old settings")
         .field("undone", paths))
+}
+
+/// Where each directory must be. An image's default may not be where the old one had it, and an image formats an empty directory.
+fn list_mounts(brokers: &NamedBrokers) -> impl Iterator<Item = String> {
+    brokers.configs.iter().flat_map(|(id, config)| {
+        let dirs = brokers.logs.iter().filter(move |it| it.id == *id).flat_map(|it| &it.dirs);
+        dirs.zip(config.log_dirs()).map(move |(dir, path)| {
+            format!(
+                "IMPORTANT: node {id} must find at {} the directory that is {} here",
+                path.display(),
+                dir.path.display()
+            )
+        })
+    })
 }
 
 /// How to start each node.
@@ -160,10 +189,12 @@ pub(super) fn describe_nodes(args: &Args, plan: &Plan, quorum: &CombinedQuorum, 
             counted(count, "controller")
         ));
     }
-    lines.push("mount each volume where it was, and let only the nodes reach the controllers' ports".to_owned());
+    lines.push("keep every line: some of them hold on to a default that Kafka 4 has changed".to_owned());
+    lines.extend(list_mounts(&plan.brokers));
+    lines.push("let only the nodes reach the controllers' ports".to_owned());
     lines.push(match args.dry_run {
         true => "next: run this without --dry-run, before any node starts with these settings".to_owned(),
-        false => "next: start all nodes with Kafka 4. Until then the same command with --undo goes back".to_owned(),
+        false => "next: start all nodes with Kafka 4. Until then the same command with --undo reverts this".to_owned(),
     });
     outcome = lines.into_iter().fold(outcome, Outcome::say);
     outcome.field("voters", quorum.voters.to_string()).field("proposed", proposed).field("environments", environments)

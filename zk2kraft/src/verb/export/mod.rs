@@ -39,16 +39,16 @@ pub struct Args {
     #[arg(long, requires = "brokers", conflicts_with_all = ["data_dir", "node_id", "controller", "convert_brokers", "make_topic_ids"])]
     combined: bool,
 
-    /// With --combined: print the variables to change for this image of Kafka 4: apache, confluent or bitnami
-    #[arg(long, value_name = "IMAGE", requires_all = ["combined", "broker_env"])]
+    /// With --combined: print the variables to change for the container image that you will run: apache, confluent or bitnami
+    #[arg(long, value_name = "IMAGE", requires_all = ["combined", "broker_env"], conflicts_with_all = ["data_dir", "convert_brokers"])]
     env: Option<ContainerImage>,
 
     /// For --env: a file with what `env` prints in a broker's container
     #[arg(long, value_name = "ID=FILE", value_parser = path_of_broker, requires = "env", group = "brokers")]
     broker_env: Vec<(NodeId, PathBuf)>,
 
-    /// With --combined: give the log directories back to the old release, unless Kafka has started on them
-    #[arg(long, requires = "combined", conflicts_with = "dry_run")]
+    /// With --combined: revert the conversion, unless Kafka has started in KRaft mode since
+    #[arg(long, requires = "combined", conflicts_with_all = ["dry_run", "data_dir", "convert_brokers"])]
     undo: bool,
 
     /// The metadata version to start with, from 3.3-IV3 to 3.9-IV0
@@ -59,7 +59,7 @@ pub struct Args {
     #[arg(long, default_value_t = 3000, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     node_id: i32,
 
-    /// A broker's log directory to check; give it once for each directory in log.dirs
+    /// A broker's log directory to check, and with --combined or --convert-brokers to convert; give it once for each directory in log.dirs
     #[arg(long, value_name = "ID=DIR", value_parser = path_of_broker, group = "brokers")]
     broker_dir: Vec<(NodeId, PathBuf)>,
 

@@ -47,7 +47,11 @@ impl NamedBrokers {
                     .why("none is for zookeeper.connect; if the broker has a file instead, use --broker-config"));
             }
             if let Some(other) = config.id().filter(|it| it != id) {
-                return Err(unusable().why(format!("they are those of broker {other}")));
+                return Err(Failure::usage(format!(
+                    "{} has the variables of broker {other}, not of broker {id}",
+                    file.display()
+                ))
+                .next(format!("use --broker-env {other}={}", file.display())));
             }
             configs.push((*id, config));
             environments.insert(*id, environment);
@@ -57,6 +61,13 @@ impl NamedBrokers {
         let configured = configs.iter().filter(|(id, _)| !is_elsewhere(id));
         let configured = configured.flat_map(|(id, config)| config.log_dirs().into_iter().map(|dir| (*id, dir)));
         let logs = look_at(args.broker_dir.iter().cloned().chain(configured))?;
+        // Only the settings show whether a directory was left out.
+        if let Some(BrokerLogs { id, .. }) =
+            logs.iter().find(|it| args.combined && !configs.iter().any(|(id, _)| *id == it.id))
+        {
+            return Err(Failure::usage(format!("the settings of broker {id} are not known"))
+                .next("name them with --broker-env or --broker-config"));
+        }
         for (id, config) in configs.iter().filter(|_| args.combined) {
             let named = logs.iter().find(|it| it.id == *id).map_or(0, |it| it.dirs.len());
             if named != config.log_dirs().len().max(1) {
@@ -92,7 +103,7 @@ fn look_at(named: impl Iterator<Item = (NodeId, PathBuf)>) -> Result<Vec<BrokerL
         let path = path.canonicalize().map_err(|error| {
             Failure::failed(format!("{} of broker {id} can't be used", path.display()))
                 .because(&error)
-                .next("name only directories of this machine or container, and let this user read and write them")
+                .next(format!("mount its log directory there, or name that with --broker-dir {id}=DIR; this user must be able to read and write it"))
         })?;
         let dirs = brokers.entry(id).or_default();
         if !dirs.iter().any(|it| it.path == path) {

@@ -19,7 +19,7 @@ use store_zk::import::{ImportError, derived_topic_id};
 use store_zk::{ZkStore, ZkStoreOptions};
 
 use super::Args;
-use super::combined::{CombinedQuorum, find_used_logs, plan_quorum};
+use super::combined::{CombinedQuorum, plan_quorum, refuse_used_logs};
 use super::named_brokers::NamedBrokers;
 use crate::cli::ZooKeeper;
 use crate::export::{
@@ -45,12 +45,12 @@ pub(super) struct Plan {
 
 /// Reads and decides everything. Writes nothing.
 pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Failure> {
-    let stopped = look(zookeeper.connector.as_ref()).await?;
     let mut brokers = NamedBrokers::read(args)?;
-    let mut reasons = stopped.reasons.clone();
     if args.combined {
-        reasons.extend(find_used_logs(&mut brokers)?);
+        refuse_used_logs(&mut brokers)?;
     }
+    let stopped = look(zookeeper.connector.as_ref()).await?;
+    let mut reasons = stopped.reasons.clone();
     if args.converts() {
         reasons.extend(brokers.find_foreign_owners());
     }
@@ -108,8 +108,9 @@ pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Fai
     if !reasons.is_empty() {
         return Err(refused(args, &stopped, reasons));
     }
-    // An id that is not in the directory yet counts only if this export writes it there.
-    let known = |conversion: &&Conversion| args.converts() || conversion.is_done;
+    // An id that is not in the directory yet counts only if this export writes it there. A node with both roles may start
+    // before that, with an id of Kafka's choice, so it reports the directories of its replicas itself.
+    let known = |conversion: &&Conversion| !args.combined && (args.convert_brokers || conversion.is_done);
     let ids: Vec<_> = judged.conversions.iter().filter(known).map(|conversion| conversion.directory_id).collect();
     let image = place(&prepared.image, |topic_id, partition, broker| {
         judged.places.get(&(topic_id, partition, broker)).filter(|id| ids.contains(id)).copied()

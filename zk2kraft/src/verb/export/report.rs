@@ -66,7 +66,7 @@ pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
     let dirs = list_log_dirs(args, plan);
     if !dirs.is_empty() {
         lines.push(format!(
-            "{verb} {total} records of cluster {} at metadata version {} into {}",
+            "{verb} {total} metadata records of cluster {} at metadata version {} into {}",
             plan.cluster_id,
             args.metadata_version,
             dirs.iter().map(|dir| dir.display().to_string()).collect::<Vec<_>>().join(", ")
@@ -109,7 +109,7 @@ pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
     if plan.brokers.configs.iter().any(|(_, config)| config.adds_login()) {
         lines.extend(told("before you use the configurations", &mut std::iter::once(format!(
             "there is an authorizer, so brokers and controllers authenticate to the controllers, as user `controller`: put the same \
-             password in place of {PASSWORD} in all files; on a shared network, use SASL_SSL"
+             password in place of {PASSWORD} on all nodes; on a shared network, use SASL_SSL"
         ))));
     }
     let proposals = if args.combined { BTreeMap::new() } else { proposals(args, plan) };

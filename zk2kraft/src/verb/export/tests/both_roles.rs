@@ -76,14 +76,20 @@ async fn it_can_be_undone_until_kafka_has_started() {
     let done = export().await.unwrap();
     assert_eq!(done["environments"]["2"]["set"]["KAFKA_CONTROLLER_QUORUM_VOTERS"], "1@k1:9093,2@k2:9093");
     assert!(done["files"].as_array().unwrap().iter().all(|it| Path::new(it.as_str().unwrap()).is_file()));
+    for (count, expected) in [(5, "broker 2 has replicas"), (6, "settings of broker 2")] {
+        let refusal = undo(&arguments(&flags[..count])).unwrap_err().to_string();
+        assert!(refusal.contains(expected), "{refusal}");
+    }
     let undone = undo(&args).unwrap().into_fields().unwrap();
     crate::documents::assert_fields_are_documented(done.keys().chain(undone.keys()).map(String::as_str));
     assert_eq!(stage.everything(), before);
     export().await.unwrap();
     fs::write(stage.logs().with_file_name("2").join("__cluster_metadata-0/quorum-state"), "{}").unwrap();
+    fs::create_dir(stage.logs().with_file_name("2").join("made-in-kraft-mode-0")).unwrap();
     let started = stage.everything();
     for refusal in [undo(&args).map(drop), export().await.map(drop)] {
-        assert!(refusal.unwrap_err().to_string().contains("has been written to"));
+        let refusal = refusal.unwrap_err().to_string();
+        assert!(refusal.contains("has been written to") && !refusal.contains("made-in-kraft-mode"), "{refusal}");
     }
     assert_eq!(stage.everything(), started);
 }
