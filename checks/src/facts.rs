@@ -414,6 +414,8 @@ pub enum MachineFault {
         /// The last error that it has logged.
         why: String,
     },
+    /// Such a class loads in the new release, but fails with this error of Java when it is used.
+    PluginBroken(String),
     /// The file for KRaft mode can't be made, or the new release refuses it, for this reason.
     ConfigRefused(String),
     /// The new release can't load this class, with Java's words.

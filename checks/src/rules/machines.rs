@@ -64,6 +64,11 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
                 if [AUTHORIZER, PRINCIPAL_BUILDER].iter().any(|it| setting.ends_with(it)) { "" } else { ", or take that line out" }
             ),
         ),
+        MachineFault::PluginBroken(why) => (
+            Code::ClassMissing,
+            format!("the authorizer or the principal builder loads in the new release, but fails when it is used: {why}"),
+            "put a build for that release into `libs` on every machine, with all libraries that it needs: Kafka 4 lacks some that 3.9 has".to_owned(),
+        ),
         MachineFault::PluginTrialFailed { user, why } => (
             Code::PluginTrialFailed,
             format!("Kafka's controller was tried alone with the authorizer and the principal builder, and did not get to work: {why}"),

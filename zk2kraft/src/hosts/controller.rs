@@ -20,7 +20,7 @@ use store_kraft::log::FoundQuorumState;
 use tokio::time::timeout;
 
 use super::inspection::{add_report, ask_kafka, describe_failure, load_classes, try_ports};
-use super::plugin_trial::PluginTrial;
+use super::plugin_trial::{PluginTrial, find_broken_plugin};
 use super::units::{controller_unit, kafka_service, kafka_unit};
 use crate::fleet::Place;
 use crate::machine::{Machine, Script, ScriptOutput, encode, read_release};
@@ -317,12 +317,14 @@ impl<'a> ControllerHost<'a> {
     /// Runs Kafka's controller alone for a moment, if its file has an authorizer or a principal builder that is not Kafka's own.
     async fn try_plugins(&self, kafkas: &Properties) -> Option<MachineFault> {
         let trial = PluginTrial::of(kafkas)?;
-        match trial.command() {
-            Ok(command) => {
-                self.call(command).await.map_or_else(|it| Some(describe_failure(&it)), |it| trial.judge(&it))
-            }
-            Err(fault) => Some(fault),
-        }
+        let fault = self.run_trial(&trial).await.map_or_else(Some, |output| trial.judge(&output));
+        let Some(strangers) = trial.without_super_users().filter(|_| fault.is_none()) else { return fault };
+        // This time the authorizer may refuse.
+        self.run_trial(&PluginTrial::of(&strangers)?).await.map_or_else(Some, |output| find_broken_plugin(&output))
+    }
+
+    async fn run_trial(&self, trial: &PluginTrial<'_>) -> Result<ScriptOutput, MachineFault> {
+        self.call(trial.command()?).await.map_err(|failure| describe_failure(&failure))
     }
 
     /// The release that will take over there.

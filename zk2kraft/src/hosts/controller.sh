@@ -117,7 +117,7 @@ try_kafka_controller() {
         echo $$ >"$0/pid"
         exec "$1/kafka-server-start.sh" "$0/properties"' "$folder" "$release/bin" &
     left=120
-    while [ $left -gt 0 ] && kill -0 $! 2>/dev/null && ! grep -qs ClusterAuthorizationException "$folder/output"; do
+    while [ $left -gt 0 ] && kill -0 $! 2>/dev/null && ! grep -qs 'ClusterAuthorizationException\|java\.lang\.[A-Za-z]*Error' "$folder/output"; do
         if grep -qsaF 127.0.0.1 "$folder"/data/__cluster_metadata-0/*.log; then
             emit registered </dev/null
             return

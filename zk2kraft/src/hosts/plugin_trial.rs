@@ -12,6 +12,8 @@ use metadata_core::shell_command;
 
 use crate::machine::{ScriptOutput, encode};
 
+const SUPER_USERS: &str = "super.users";
+
 /// A trial with the file of Kafka's controller.
 pub(super) struct PluginTrial<'a> {
     file: &'a Properties,
@@ -25,6 +27,14 @@ impl<'a> PluginTrial<'a> {
         let (settings, listener) = (BrokerSettings::of(file.iter()), file.get(keys::LISTENER_NAMES)?);
         settings.foreign_authorizer().or(settings.foreign_builder_at(listener))?;
         Some(Self { file, listener, login: ListenerSettings::read(file, listener).unwrap_or_default() })
+    }
+
+    /// The file for a second trial, if the authorizer may have let a super user pass without running the code with which it decides.
+    pub(super) fn without_super_users(&self) -> Option<Properties> {
+        BrokerSettings::of(self.file.iter()).foreign_authorizer().and(self.file.get(SUPER_USERS))?;
+        let mut file = self.file.clone();
+        file.remove(SUPER_USERS);
+        Some(file)
     }
 
     /// The trial has no TLS, because the certificates may not be on the machine yet.
@@ -43,11 +53,20 @@ impl<'a> PluginTrial<'a> {
     }
 
     pub(super) fn judge(&self, output: &ScriptOutput) -> Option<MachineFault> {
-        (!output.has("registered")).then(|| MachineFault::PluginTrialFailed {
+        let refusal = || MachineFault::PluginTrialFailed {
             user: self.login.login.clone().unwrap_or_else(|| "ANONYMOUS".to_owned()),
             why: find_reason(&output.text("errors")).to_owned(),
-        })
+        };
+        find_broken_plugin(output).or_else(|| (!output.has("registered")).then(refusal))
     }
+}
+
+/// Java only looks for a library when it is first used, so a class that loads may still lack one.
+pub(super) fn find_broken_plugin(output: &ScriptOutput) -> Option<MachineFault> {
+    let errors = output.text("errors");
+    let mut errors = errors.lines().filter_map(|line| line.get(line.find("java.lang.")?..));
+    let error = errors.find(|it| it.split(':').next().is_some_and(|class| class.ends_with("Error")))?;
+    Some(MachineFault::PluginBroken(error.to_owned()))
 }
 
 /// The deepest cause, or else the first exception: those that follow are about the shutdown.

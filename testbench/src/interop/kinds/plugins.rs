@@ -26,6 +26,10 @@ const SOURCES: [(&str, &str); 2] = [
 /// The names of those whom an authorizer with its own rules allows everything, a line for each.
 const ALLOWED: &str = "allowed-users";
 
+/// Kafka 3.9 has it, and Kafka 4 does not. Its version must be that of Jackson in Kafka 4.
+const JACKSON_FOR_SCALA: Artifact =
+    Artifact::new("com.fasterxml.jackson.module", "jackson-module-scala_2.13", "2.21.7");
+
 /// The classes of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Classes {
@@ -79,6 +83,17 @@ pub(super) async fn run(run: &Run, classes: Classes) -> Result<(), Failure> {
     if classes == Classes::OwnAuthorizer {
         allow_controllers_user(run, &crossing).await?;
     }
+    if classes == Classes::OpaAndBuilder {
+        run.shell("mkdir aside && mv kafka-4/libs/jackson-module-scala* aside")?;
+        let check = crossing.check().await?;
+        run.shell("mv aside/* kafka-4/libs")?;
+        let is_named = check.was_refused() && check.text.contains("NoClassDefFoundError: com/fasterxml");
+        run.check(
+            "`check` finds a library that the class only needs for other users than super users",
+            is_named,
+            check,
+        );
+    }
     crossing.restart_brokers().await?;
     if classes == Classes::OwnAuthorizer {
         run.shell(&format!("sed -i s/^controller-/former-/ {ALLOWED}"))?;
@@ -123,7 +138,9 @@ async fn fetch_opa(run: &Run) -> Result<Vec<PathBuf>, Failure> {
         without: &["org.apache.kafka"],
         ..Artifact::new("org.openpolicyagent.kafka", "opa-authorizer", "1.5.1")
     };
-    let fetch = move || maven_jars("opa-authorizer", &[plugin], &|line| shell.note(line)).map_err(Failure::failed);
+    let fetch = move || {
+        maven_jars("opa-authorizer", &[plugin, JACKSON_FOR_SCALA], &|line| shell.note(line)).map_err(Failure::failed)
+    };
     let mut jars = blocking("the plug-in was not fetched", fetch).await?;
     let library = |jar: &Path| Some(jar.file_name()?.to_str()?.rsplit_once('-')?.0.to_owned());
     jars.retain(|jar| !kafka.class_path().split(':').any(|it| library(Path::new(it)) == library(jar)));

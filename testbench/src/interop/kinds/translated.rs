@@ -58,6 +58,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let is_warned =
         async |crossing: &Crossing<'_>| Ok::<_, Failure>(crossing.check().await?.text.contains("RELAY_UNTRANSLATED"));
     run.check("`check` notices the load balancer", is_warned(&crossing).await?, "RELAY_UNTRANSLATED");
+    // The ports after the controllers' first one are theirs too.
+    (0..8).try_for_each(|_| port().map(drop))?;
     let mut lines = String::new();
     for listener in ["EXTERNAL", "SASL_PLAINTEXT", "CONTROLLER"] {
         let mut addresses = Vec::new();
