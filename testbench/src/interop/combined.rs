@@ -169,7 +169,9 @@ async fn convert(run: &Run, old: Release, brokers: i32, image: &str) -> Result<(
 /// The two states that a kill can leave, from Bitnami's variables to Apache's.
 async fn interrupt(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
-    cluster.fill_topic("before", &[&[0, 1], &[1, 0], &[1]], 100).await?;
+    cluster.fill_topic("before", &[&[0, 1], &[1, 0]], 100).await?;
+    // Only the broker that is left unconverted can lead it.
+    cluster.fill_topic("alone", &[&[1]], 100).await?;
     let settings: Vec<_> = cluster.brokers.iter().map(|it| it.settings.clone()).collect();
     let containers = Containers::new(run, &settings, "KAFKA_CFG_", "apache")?;
     let export_until = async |cluster: &mut Cluster<'_>, converted: usize| {

@@ -84,9 +84,9 @@ pub(super) async fn run(run: &Run, classes: Classes) -> Result<(), Failure> {
         allow_controllers_user(run, &crossing).await?;
     }
     if classes == Classes::OpaAndBuilder {
-        run.shell("mkdir aside && mv kafka-4/libs/jackson-module-scala* aside")?;
+        run.shell("sed -i s/jackson-module-scala/absent-library/g kafka-4/bin/kafka-server-start.sh")?;
         let check = crossing.check().await?;
-        run.shell("mv aside/* kafka-4/libs")?;
+        run.shell("sed -i s/absent-library/jackson-module-scala/g kafka-4/bin/kafka-server-start.sh")?;
         let is_named = check.was_refused() && check.text.contains("NoClassDefFoundError: com/fasterxml");
         run.check(
             "`check` finds a library that the class only needs for other users than super users",
