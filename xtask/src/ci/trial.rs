@@ -82,8 +82,8 @@ pub(super) const INTEROP: Trial = Trial {
 
 /// As for the simulator, only the long run has new histories.
 pub(super) const TWIN: Trial = Trial {
-    // The brokers of the first have migration settings, and those of the second don't.
-    short: &[&["twin", "--quick", "--seed", "5", "--histories", "2", "--shrink", "0"]],
+    // The brokers of the first have migration settings and ZooKeeper 3.4, and those of the second a control plane listener.
+    short: &[&["twin", "--quick", "--seed", "13", "--histories", "2", "--shrink", "0"]],
     long: &[&["twin", "--histories", "50"]],
     judge: judge_twin,
 };
