@@ -86,10 +86,10 @@ impl<'a> Side<'a> {
             }
         }
         if settings.has_control_plane {
-            cluster
-                .controllers
-                .settings
-                .set(&keys::relay("CONTROL"), format!("{FIRST_CONTROLLER}@localhost:{}", port()?));
+            let between = cluster.controllers.first_address_among_brokers()?;
+            for (listener, address) in [("PLAINTEXT", between), ("CONTROL", format!("localhost:{}", port()?))] {
+                cluster.controllers.settings.set(&keys::relay(listener), format!("{FIRST_CONTROLLER}@{address}"));
+            }
         }
         let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
         cluster.controllers.settings.set(keys::BROKER_FILE, file);
