@@ -14,8 +14,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.function.Function;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import javax.crypto.EncryptedPrivateKeyInfo;
@@ -54,8 +52,10 @@ final class TakeoverSettings {
         file.stringPropertyNames().stream().filter(key -> !key.matches("(listener\\.name\\..*\\.)?(ssl|sasl)\\..*|zookeeper.metadata.migration.enable|broker.id|metadata.log.dir|controller.listener.names|controller.quorum.voters"))
             .forEach(key -> controller.setProperty(key, file.getProperty(key)));
         ListenerName between = broker.interBrokerListenerName();
-        controller.putAll(Map.of("process.roles", "controller", "node.id", "" + nodeId, "log.dirs", dataDirectory,
-            "listeners", "CONTROLLER://127.0.0.1:" + ForeignControllers.freePort(), "inter.broker.listener.name", between.value()));
+        boolean isNameTaken = broker.controlPlaneListenerName().exists(name -> name.value().equals("CONTROLLER"));
+        String own = isNameTaken ? "KRAFT_CONTROLLER" : "CONTROLLER", ownPrefix = new ListenerName(own).configPrefix();
+        controller.putAll(Map.of("controller.listener.names", own, "process.roles", "controller", "node.id", "" + nodeId, "log.dirs", dataDirectory,
+            "listeners", own + "://127.0.0.1:" + ForeignControllers.freePort(), "inter.broker.listener.name", between.value()));
         for (EndPoint listener : CollectionConverters.asJava(broker.listeners())) {
             if (broker.controllerListeners().contains(listener)) continue;
             ListenerName name = listener.listenerName();
@@ -69,24 +69,16 @@ final class TakeoverSettings {
         // The controller can't load these classes, and the operator has to say that the cluster can do without.
         Stream.of("create.topic.policy.class.name", "alter.config.policy.class.name", "client.quota.callback.class")
             .filter(file::containsKey).forEach(key -> controller.setProperty("zk2kraft.accept." + key, "true"));
-        nameUsers();
         // No broker comes in KRaft mode, but with an authorizer the controller refuses an anonymous listener for them.
-        controller.setProperty("listener.name.controller.sasl.enabled.mechanisms", "PLAIN");
-        controller.setProperty("listener.name.controller.plain.sasl.jaas.config", PlainLoginModule.class.getName() + " required username=\"zk2kraft\" password=\"unused\" user_zk2kraft=\"unused\";");
+        controller.setProperty(ownPrefix + "sasl.enabled.mechanisms", "PLAIN");
+        controller.setProperty(ownPrefix + "plain.sasl.jaas.config", PlainLoginModule.class.getName() + " required username=\"zk2kraft\" password=\"unused\" user_zk2kraft=\"unused\";");
         if (!file.getProperty("authorizer.class.name", "").isEmpty()) controller.merge("super.users", "User:zk2kraft", (known, own) -> known + ";" + own);
-        StringBuilder protocols = new StringBuilder("CONTROLLER:SASL_PLAINTEXT");
+        StringBuilder protocols = new StringBuilder(own + ":SASL_PLAINTEXT");
         ports.keySet().forEach(name -> protocols.append("," + name.value() + ":" + broker.effectiveListenerSecurityProtocolMap().apply(name)));
         controller.setProperty("listener.security.protocol.map", protocols.toString());
         controller.setProperty("zk2kraft.brokers.config", write("broker", file));
         client.forEach((key, value) -> controller.put("zk2kraft.client." + key, value));
         controllerFile = write("controller", controller);
-    }
-
-    /** With a principal builder of the test's own, the controller serves the brokers' login, which is the tests' administrator too. */
-    private void nameUsers() {
-        Matcher user = Pattern.compile("username=\"(.*?)\"").matcher(client.getProperty("sasl.jaas.config", ""));
-        String login = "Login:" + (user.find() ? user.group(1) : "ANONYMOUS");
-        controller.putAll(Map.of("zk2kraft.named.users.only", "true", "zk2kraft.admin.users", login, "zk2kraft.broker.users", login));
     }
 
     /** Tests use objects where a file has text. */
