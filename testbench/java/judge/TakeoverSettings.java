@@ -72,7 +72,7 @@ final class TakeoverSettings {
         // No broker comes in KRaft mode, but with an authorizer the controller refuses an anonymous listener for them.
         controller.setProperty(ownPrefix + "sasl.enabled.mechanisms", "PLAIN");
         controller.setProperty(ownPrefix + "plain.sasl.jaas.config", PlainLoginModule.class.getName() + " required username=\"zk2kraft\" password=\"unused\" user_zk2kraft=\"unused\";");
-        if (!file.getProperty("authorizer.class.name", "").isEmpty()) controller.merge("super.users", "User:zk2kraft", (known, own) -> known + ";" + own);
+        if (!file.getProperty("authorizer.class.name", "").isEmpty()) controller.merge("super.users", "User:zk2kraft", (known, one) -> known + ";" + one);
         StringBuilder protocols = new StringBuilder(own + ":SASL_PLAINTEXT");
         ports.keySet().forEach(name -> protocols.append("," + name.value() + ":" + broker.effectiveListenerSecurityProtocolMap().apply(name)));
         controller.setProperty("listener.security.protocol.map", protocols.toString());
