@@ -141,7 +141,7 @@ impl ZkSession for SimSession {
     }
 
     fn multi_read(&self, reads: Vec<ZkRead>) -> ZkFuture<Vec<ReadOutcome>> {
-        let decides = reads.iter().map(ZkRead::path).eq(CLAIMED_NODES);
+        let decides = reads.iter().map(ZkRead::path).take(CLAIMED_NODES.len()).eq(CLAIMED_NODES);
         let answer = self.request(|session| session.multi_read(reads));
         if !decides {
             return answer;
@@ -151,6 +151,7 @@ impl ZkSession for SimSession {
         let (net, shift) = (Arc::clone(&self.net), self.tamper.clone());
         Box::pin(async move {
             let mut outcomes = answer.await?;
+            outcomes.truncate(CLAIMED_NODES.len());
             if fresh && let Some(moment) = net.stale(seen) {
                 outcomes = moment
                     .into_iter()
@@ -158,6 +159,8 @@ impl ZkSession for SimSession {
                     .collect();
             }
             shift.decisive(&net, &mut outcomes);
+            // The store reads all but the last again, in reverse order.
+            outcomes.extend(outcomes.clone().into_iter().rev().skip(1));
             Ok(outcomes)
         })
     }
