@@ -6,22 +6,29 @@ use async_trait::async_trait;
 use metadata_core::image::MetadataImage;
 use migration::finalization::{FinalizationCheck, FinalizeOptions};
 use store_kraft::QuorumLog;
+use store_zk::ZkStore;
 
 use crate::failure::Remedy;
 use crate::roll::Restarts;
-use crate::settings::SettingsCheck;
+use crate::settings::{SettingsCheck, sentences};
 
-/// The controllers have the brokers' settings, and every restarted broker has shown that it still has its messages.
+/// The controllers have the brokers' settings, every restarted broker has shown that it still has its messages, and no setting that a
+/// broker wrote would be lost or keep a broker from starting.
 pub(crate) struct EndConditions {
     log: Arc<dyn QuorumLog>,
+    store: Arc<ZkStore>,
     brokers: Option<(Arc<SettingsCheck>, Arc<Restarts>)>,
     remedies: Mutex<Vec<Remedy>>,
 }
 
 impl EndConditions {
     /// `brokers` is `None` if this controller serves none.
-    pub(crate) fn new(log: Arc<dyn QuorumLog>, brokers: Option<(Arc<SettingsCheck>, Arc<Restarts>)>) -> Self {
-        Self { log, brokers, remedies: Mutex::default() }
+    pub(crate) fn new(
+        log: Arc<dyn QuorumLog>,
+        store: Arc<ZkStore>,
+        brokers: Option<(Arc<SettingsCheck>, Arc<Restarts>)>,
+    ) -> Self {
+        Self { log, store, brokers, remedies: Mutex::default() }
     }
 
     /// The ways past the last objections. They are kept here because `migration` knows objections only as texts.
@@ -43,6 +50,8 @@ impl FinalizationCheck for EndConditions {
             objections.push(loss.to_string());
             remedies.extend_from_slice(loss.remedies());
         }
+        // The last broker may have written one after its permit, or while the brokers were asked above.
+        objections.extend(sentences(&settings.find_restart_blockers(&self.log.image(), self.store.held_back())));
         *self.remedies.lock().unwrap_or_else(PoisonError::into_inner) = remedies;
         objections
     }

@@ -269,7 +269,7 @@ impl SettingsRules for SettingsCheck {
 }
 
 /// Each group of findings as a text, with its remedy.
-fn sentences(found: &[Finding]) -> Vec<String> {
+pub(crate) fn sentences(found: &[Finding]) -> Vec<String> {
     grouped(found).iter().map(|group| format!("{}: {}\n{}", group.whom(), group.cause, group.remedy)).collect()
 }
 

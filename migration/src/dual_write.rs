@@ -92,7 +92,14 @@ pub(crate) enum Request {
 
 /// A request for the turn to change settings.
 pub(crate) struct TurnRequest {
-    pub(crate) answer: oneshot::Sender<SettingsTurn>,
+    answer: oneshot::Sender<SettingsTurn>,
+}
+
+/// Waits for the dual writer to grant the turn. `None` if dual-write ends first.
+pub(crate) async fn take_turn(turns: &mpsc::Sender<TurnRequest>) -> Option<SettingsTurn> {
+    let (answer, turn) = oneshot::channel();
+    turns.send(TurnRequest { answer }).await.ok()?;
+    turn.await.ok()
 }
 
 /// The turn to change settings that brokers in ZooKeeper mode may change as well (`docs/two-writers.md`). The log has

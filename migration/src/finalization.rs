@@ -151,8 +151,8 @@ pub struct FinalizeOptions {
 }
 
 /// The application's own conditions for the end of the migration, for example that every broker still has its messages.
-/// They are checked before each attempt, whether an operator has asked for it or the flags are gone. Dual-write goes on
-/// meanwhile, so the check may wait for brokers.
+/// They are checked before each attempt, whether an operator has asked for it or the flags are gone, and only after the store
+/// has been asked what brokers have written. Dual-write goes on meanwhile, so the check may wait for brokers.
 #[async_trait]
 pub trait FinalizationCheck: Send + Sync {
     /// What prevents the finalization: a text for each reason, with the way to remove it. A condition that can't be

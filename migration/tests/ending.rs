@@ -150,6 +150,45 @@ async fn the_applications_check_holds_for_an_operator_and_for_the_removal_of_the
     end(handle, task).await;
 }
 
+/// Objects, and remembers that it was asked.
+#[derive(Default)]
+struct Witness(AtomicBool);
+
+#[async_trait]
+impl FinalizationCheck for Witness {
+    async fn objections(&self, _: FinalizeOptions) -> Vec<String> {
+        self.0.store(true, Ordering::SeqCst);
+        vec!["not yet".to_owned()]
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_applications_check_waits_for_a_look_at_what_brokers_have_written() {
+    for has_flag in [true, false] {
+        let mut cluster = Cluster::new();
+        cluster.migrated().await;
+        let witness = Arc::new(Witness::default());
+        cluster.finalization_check = Some(Arc::<Witness>::clone(&witness));
+        cluster.options.migration_enable = has_flag;
+        cluster.voters.send_replace([voter(3000, Some(has_flag))].into());
+        let (handle, task) = cluster.start(Service::None);
+        cluster.log.elect(CONTROLLER);
+        cluster.in_step(&handle).await;
+        cluster.brokers_register().await;
+        // While it is paused, the dual writer looks at nothing.
+        let paused = handle.hold().await.expect("dual-write runs");
+        let operator = handle.clone();
+        let asked = has_flag.then(|| tokio::spawn(async move { operator.finalize(FinalizeOptions::default()).await }));
+        tokio::time::sleep(cluster.options.finalize_after * 2).await;
+        assert!(!witness.0.load(Ordering::SeqCst), "flag {has_flag}");
+        drop(paused);
+        tokio::time::sleep(cluster.options.finalize_after * 2).await;
+        assert!(witness.0.load(Ordering::SeqCst), "flag {has_flag}");
+        drop(asked);
+        end(handle, task).await;
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn by_the_operators_word_it_is_finalized_and_zookeeper_is_written_no_more() {
     let cluster = Cluster::new();

@@ -17,13 +17,12 @@ use crate::change::Change;
 use crate::changes::{self};
 use crate::compare::{Compared, Showing, compare};
 use crate::control::{ChangesMade, Reporter};
-use crate::failure::{Action, Failure, refuse};
+use crate::failure::{Action, Failure};
 use crate::quorum::{QuorumReport, lead, members_unchanged};
 use crate::report::modes::BrokerModes;
 use crate::report::refusal::reasons_of;
 use crate::report::{FinalizeChecks, FinalizeReport, SyncedReport, VerifyReport};
 
-const NOT_FINALIZED_YET: &str = "the migration can't be finalized yet, and dual-write goes on";
 /// How long dual-write may take to settle what is in flight, before a comparison gives up.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
 /// How many settings are compared again, because brokers may change them during a comparison.
@@ -123,16 +122,7 @@ impl Controller {
             .next_by(Action::TakeOver, "wait until they have, or have their own controller back"));
         }
         let already = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
-        let asked = match self.handle.catch_up_with_brokers().await {
-            Ok(()) if already => self.handle.finalize(options).await,
-            Ok(()) => {
-                // The last broker may have written it after its permit, and afterwards it would be forgotten.
-                refuse(&self.find_restart_blockers(), NOT_FINALIZED_YET)?;
-                self.handle.finalize(options).await
-            }
-            Err(error) => Err(error),
-        };
-        let asked = asked.map_err(|error| {
+        let asked = self.handle.finalize(options).await.map_err(|error| {
             let status = self.watch().borrow().clone();
             let what = match error.outcome() {
                 Outcome::NotApplied => "the migration is not finalized",
@@ -159,7 +149,7 @@ impl Controller {
                 Ok(FinalizeReport { end_offset: image.position().end_offset.0, already, checked: Some(checked) })
             }
             Finalization::Refused(blockers) => {
-                let failure = Failure::blocked(NOT_FINALIZED_YET)
+                let failure = Failure::blocked("the migration can't be finalized yet, and dual-write goes on")
                     .whys(self.restore_warning(&self.watch().borrow()))
                     .whys(blockers.iter().map(ToString::to_string))
                     .next("fix these problems, then run the same command again");

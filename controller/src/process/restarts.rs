@@ -74,7 +74,7 @@ impl Controller {
             .collect()
     }
 
-    pub(super) fn find_restart_blockers(&self) -> Vec<Finding> {
+    fn find_restart_blockers(&self) -> Vec<Finding> {
         self.settings_check
             .iter()
             .flat_map(|it| it.find_restart_blockers(&self.log.image(), self.store.held_back()))

@@ -64,8 +64,7 @@ pub(super) async fn start_controller(
     let restarts = options.brokers.as_ref().map(|brokers| {
         Arc::new(Restarts::new(brokers.channel.clone(), brokers.inter_broker_listener.clone(), log.raft_dir()))
     });
-    let end_conditions = Arc::new(EndConditions::new(log.clone(), settings_check.clone().zip(restarts.clone())));
-    ControllerBuilder { log, options, data_dir, settings_check, restarts, end_conditions }.build(secret_check).await
+    ControllerBuilder { log, options, data_dir, settings_check, restarts }.build(secret_check).await
 }
 
 async fn check_start(
@@ -91,14 +90,15 @@ struct ControllerBuilder {
     /// These two exist if the controller serves brokers.
     settings_check: Option<Arc<SettingsCheck>>,
     restarts: Option<Arc<Restarts>>,
-    end_conditions: Arc<EndConditions>,
 }
 
 impl ControllerBuilder {
     async fn build(self, secret_check: SecretCheck) -> Result<Controller, Failure> {
         let store = Arc::new(self.store());
         let measured = Arc::new(Measured::new(Arc::clone(&store)));
-        let (ports, deliveries) = self.ports(&store, &measured, secret_check);
+        let brokers = self.settings_check.clone().zip(self.restarts.clone());
+        let end_conditions = Arc::new(EndConditions::new(Arc::clone(&self.log), Arc::clone(&store), brokers));
+        let (ports, deliveries) = self.ports(&store, &measured, &end_conditions, secret_check);
         let (migration, handle) = Migration::new(ports, self.migration_options());
         let chronicle = Chronicle::start(handle.watch());
         let tool_requests = ToolRequests::watch(self.store(), &self.log, handle.watch());
@@ -147,7 +147,7 @@ impl ControllerBuilder {
             data_dir: self.data_dir,
             connector: self.options.connector,
             restarts: self.restarts,
-            end_conditions: self.end_conditions,
+            end_conditions,
             settings_check: self.settings_check,
             permits: Permits::default(),
             scrapers: Scrapers::default(),
@@ -179,7 +179,13 @@ impl ControllerBuilder {
     }
 
     /// The migration's ports, and what its channel has delivered to the brokers.
-    fn ports(&self, store: &Arc<ZkStore>, measured: &Arc<Measured>, secret_check: SecretCheck) -> (Ports, Deliveries) {
+    fn ports(
+        &self,
+        store: &Arc<ZkStore>,
+        measured: &Arc<Measured>,
+        end_conditions: &Arc<EndConditions>,
+        secret_check: SecretCheck,
+    ) -> (Ports, Deliveries) {
         let ControllerOptions { connector, settings, brokers, metadata_version, interceptor, .. } = &self.options;
         let log = || Arc::<dyn QuorumLog>::clone(&self.log);
         let channel = brokers.as_ref().zip(self.settings_check.clone()).map(|(brokers, rules)| {
@@ -202,7 +208,7 @@ impl ControllerBuilder {
             broker_ids: Box::new(store.broker_ids()),
             assigned_replicas: Arc::new(Assigned(Arc::clone(store))),
             channel: channel.map(|channel| Arc::new(channel) as Arc<dyn BrokerChannel>),
-            finalization_check: Some(Arc::<EndConditions>::clone(&self.end_conditions)),
+            finalization_check: Some(Arc::<EndConditions>::clone(end_conditions)),
         };
         match interceptor {
             Some(interceptor) => (interceptor.ports(ports), deliveries),

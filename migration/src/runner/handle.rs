@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::registry::Registry;
 use crate::driver::State;
-use crate::dual_write::{HoldRequest, SettingsTurn, TurnRequest};
+use crate::dual_write::{HoldRequest, SettingsTurn, TurnRequest, take_turn};
 use crate::finalization::{Finalization, FinalizationCheck, FinalizeOptions, not_dual_writing, refusal_by};
 use crate::status::Status;
 
@@ -109,15 +109,10 @@ impl MigrationHandle {
         let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
         let mut status = self.watch();
         status.wait_for(|status| status.state == State::DualWrite).await.map_err(|_| stopped())?;
-        let turn = async {
-            let (answer, turn) = oneshot::channel();
-            self.turns.send(TurnRequest { answer }).await.ok()?;
-            turn.await.ok()
-        };
         let ended = Error::not_applied(ErrorKind::Unavailable, "dual-write has just ended");
         tokio::select! {
             biased;
-            turn = turn => turn.ok_or(ended),
+            turn = take_turn(&self.turns) => turn.ok_or(ended),
             _ = status.wait_for(|status| status.state != State::DualWrite) => Err(ended),
         }
     }
@@ -219,13 +214,11 @@ impl MigrationHandle {
             let finalized = image.zk_migration_state() == ZkMigrationState::PostMigration;
             finalized.then(|| Finalization::Done(image.position()))
         };
+        let caught_up = self.catch_up_with_brokers().await;
         if let Some(done) = done() {
             return Ok(done);
         }
-        let state = self.status.borrow().state;
-        if state != State::DualWrite {
-            return Err(not_dual_writing(state));
-        }
+        caught_up?;
         if let Some(refusal) = refusal_by(self.finalization_check.as_deref(), options).await {
             return Ok(refusal);
         }

@@ -39,7 +39,7 @@ use self::telling::{Sources, Telling, told};
 use self::watched::{Voters, Watched, next_brokers, next_voters};
 use crate::authority::Authority;
 use crate::driver::{Answer, Decision, Driver, Effect, Event, Order, PeerFlags, State, TakeoverPermit};
-use crate::dual_write::{Acknowledged, DualWriteProgress, FinalizeRequest, Request};
+use crate::dual_write::{Acknowledged, DualWriteProgress, FinalizeRequest, Request, TurnRequest, take_turn};
 use crate::finalization::{Finalization, FinalizationCheck, FinalizeOptions, blockers, not_dual_writing, refusal_by};
 use crate::first_configs::Disclosure;
 use crate::ports::Ports;
@@ -91,6 +91,7 @@ pub struct Migration {
     zookeeper_at: Option<Position>,
     sync: Option<metadata_core::store::SyncReport>,
     to_writer: Option<mpsc::Sender<Request>>,
+    turns: mpsc::Sender<TurnRequest>,
     finalization_check: Option<Arc<dyn FinalizationCheck>>,
     finalizing: Option<Finalizing>,
     /// Since when ZooKeeper has not been reached.
@@ -132,7 +133,7 @@ impl Migration {
         let handle = MigrationHandle {
             status: status.subscribe(),
             words: word_sender,
-            turns: turn_sender,
+            turns: turn_sender.clone(),
             stop: Arc::new(stop_sender),
             registry: registry.clone(),
             log: Arc::clone(&ports.log),
@@ -183,6 +184,7 @@ impl Migration {
             zookeeper_at: None,
             sync: None,
             to_writer: None,
+            turns: turn_sender,
             finalization_check: ports.finalization_check,
             finalizing: None,
             retry: None,
@@ -571,8 +573,10 @@ impl Migration {
     fn ask_to_finalize(&self, epoch: Option<KRaftLeaderEpoch>) -> Option<Finalizing> {
         let (options, (sender, answered)) = (FinalizeOptions::default(), oneshot::channel());
         let request = self.finalize_request(options, AskedBy::Flags, sender)?;
-        let (check, writer) = (self.finalization_check.clone(), self.to_writer.clone());
+        let (check, writer, turns) = (self.finalization_check.clone(), self.to_writer.clone(), self.turns.clone());
         let answer = async move {
+            // The same as `MigrationHandle::catch_up_with_brokers`, because the check may judge what brokers have written.
+            drop(take_turn(&turns).await?);
             if let Some(refusal) = refusal_by(check.as_deref(), options).await {
                 return Some(Ok(refusal));
             }

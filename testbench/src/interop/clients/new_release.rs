@@ -1,8 +1,10 @@
 //! What Kafka 4 would not start with is named before a broker is stopped, and what it does by default stays as it was.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use controller::control::{self, Request};
 use controller::failure::Failure;
+use controller::roll::RollQuestion;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -11,6 +13,7 @@ use kafka_protocol::messages::{
     CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest,
 };
 use metadata_core::image::ConfigResourceType;
+use serde_json::Value;
 use store_zk::client::{ZkAcl, ZkOp};
 
 use super::programs::ClientPrograms;
@@ -38,7 +41,9 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         first.text.contains("failed logins: 0"),
         "by its count of failed logins",
     );
-    check_repeated_entry(&cluster, &machines).await?;
+    check_repeated_entry(&cluster, &mut machines).await?;
+    run.step("the controller that was killed is started again");
+    machines.require(&mut cluster, &["migrate", "--until", "takeover", "--yes"]).await?;
     set_segment_bytes(&cluster, "100000").await?;
     until("the controllers see that", async || names_tiny_segments(&machines).await).await?;
     let back = machines.run(&mut cluster, &["rollback", "--yes"]).await?;
@@ -123,7 +128,7 @@ async fn check_tiny_segments(cluster: &mut Cluster<'_>, machines: &mut Machines<
 }
 
 /// Kafka 4 would ignore that default, and delete the messages of compacted topics.
-async fn check_repeated_entry(cluster: &Cluster<'_>, machines: &Machines<'_>) -> Result<(), Failure> {
+async fn check_repeated_entry(cluster: &Cluster<'_>, machines: &mut Machines<'_>) -> Result<(), Failure> {
     let set = async |value| set_config(cluster, (ConfigResourceType::Broker, ""), "log.cleanup.policy", value).await;
     let resource = DescribeConfigsResource::default().with_resource_type(ConfigResourceType::Topic.code());
     let resource =
@@ -146,8 +151,37 @@ async fn check_repeated_entry(cluster: &Cluster<'_>, machines: &Machines<'_>) ->
     let finalize = machines.operator.run(&["finalize", "--dry-run"]).await?;
     let is_refused = finalize.was_refused() && finalize.text.contains("log.cleanup.policy");
     cluster.run.check("it holds the finalization back too", is_refused, finalize);
+    check_new_leader(cluster.run, machines).await?;
     set("delete").await?;
     until("the next one arrives", async || has_policy("delete").await).await
+}
+
+/// A new leader is in DUAL_WRITE some milliseconds before it has read what brokers wrote, so it is asked without a pause.
+async fn check_new_leader(run: &Run, machines: &mut Machines<'_>) -> Result<(), Failure> {
+    let leader = machines.operator.status().await["quorum"]["leader"].as_u64();
+    let leader = leader.ok_or_else(|| Failure::failed("no controller leads"))? as usize;
+    machines.kill_controller(leader);
+    let ask_until_answered = async |request: Request| {
+        let deadline = Instant::now() + REACTION_MAX;
+        for id in (3000..3003).filter(|id| *id != leader).cycle().take_while(|_| Instant::now() < deadline) {
+            match control::ask::<Value>(&run.folder.join(format!("data/{id}")), &request, drop).await {
+                Ok(Some(_)) => return Err("it was allowed"),
+                Err(refusal) if refusal.reasons().concat().contains("log.cleanup.policy") => return Ok(()),
+                Ok(None) | Err(_) => {}
+            }
+        }
+        Err("no controller has named the setting")
+    };
+    let question = RollQuestion { among: [1].into(), despite_partitions: true, ..RollQuestion::default() };
+    let (permit, finalization) = tokio::join!(
+        ask_until_answered(Request::AllowRestart { question, by: "an operator".to_owned(), valid_for: None }),
+        ask_until_answered(Request::CheckFinalize { despite_brokers: true }),
+    );
+    for (promise, answer) in [("a new leader allows no restart either", permit), ("nor the finalization", finalization)]
+    {
+        run.check(promise, answer.is_ok(), answer.err().unwrap_or("from its election on"));
+    }
+    Ok(())
 }
 
 async fn names_tiny_segments(machines: &Machines<'_>) -> bool {
