@@ -125,6 +125,15 @@ impl QuorumConfig {
             );
             return Err(invalid(&keys::relay(other), why));
         }
+        if config.relays.contains_key(&config.listener_name) {
+            let why = format!(
+                "the controllers' own listener is called {} too: call that one {} in {}, and in the settings that name it",
+                config.listener_name,
+                BrokerConfig::controllers_listener_beside(config.relays.keys().map(String::as_str)),
+                keys::LISTENER_NAMES
+            );
+            return Err(invalid(&keys::relay(&config.listener_name), why));
+        }
         let is_used = |name: &&String| **name == config.listener_name || config.relays.contains_key(*name);
         if let Some(name) = config.bound_addresses.keys().find(|name| !is_used(name)) {
             let why = format!(

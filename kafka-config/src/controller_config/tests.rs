@@ -55,6 +55,11 @@ fn a_file_that_cannot_work_is_refused_by_its_key() {
         (&[ONE_OF_TWO, "node.id=3"], "zk2kraft.quorum.voters", "zk2kraft.quorum.listener"),
         (&[ONE_OF_TWO, "zk2kraft.relay.plaintext=1@a:1"], "zk2kraft.relay.plaintext", "the quorum has 1, 2"),
         (&[ONE_OF_TWO, "zk2kraft.relay.clients=1@a:1,2@b:1"], "zk2kraft.relay.clients", "zk2kraft.relay.plaintext"),
+        (
+            &["inter.broker.listener.name=controller", "zk2kraft.relay.controller=1@a:1"],
+            "zk2kraft.relay.controller",
+            "call that one KRAFT_CONTROLLER",
+        ),
         (&["zk2kraft.relay.A=1@a:1", "zk2kraft.relay.a=1@a:2"], "zk2kraft.relay.a", "the same listener"),
         (&["zk2kraft.quorum.ssl.keystore.locaton=k"], "zk2kraft.quorum.ssl.keystore.locaton", "no such setting"),
         (&["zk2kraft.quorum.ssl.keystore.location=k"], "zk2kraft.quorum.security.protocol", "with both"),
