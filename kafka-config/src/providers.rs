@@ -286,6 +286,7 @@ mod tests {
             ("${d:@:../secrets}", Ok("${d:@:../secrets}")),
             ("${e:ABSENT} ${vault:a:b} ${other:c}", Ok("${e:ABSENT} ${vault:a:b} ${other:c}")),
             ("${f:@/nowhere:password}", Err("nowhere")),
+            ("${f:/dev/null:password}", Err("not a regular file")),
             ("${e:path:HOST}", Err("no path")),
         ] {
             let here = |text: &str| text.replace('@', &place.to_string());

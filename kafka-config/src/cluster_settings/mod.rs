@@ -18,4 +18,4 @@ mod values;
 
 pub use self::compare::{Fix, Mismatch, MismatchKind, compare, how_to_verify};
 pub use self::role::{Role, SettingRole, is_compared, role_of, roles};
-pub use self::values::{ACCEPT_PREFIX, ClusterSettings, Origin};
+pub use self::values::{ACCEPT_PREFIX, ClusterSettings, Origin, SUPER_USERS};

@@ -16,7 +16,8 @@ use crate::providers::has_reference;
 pub const ACCEPT_PREFIX: &str = "zk2kraft.accept.";
 
 pub(super) const AUTHORIZER: &str = "authorizer.class.name";
-pub(super) const SUPER_USERS: &str = "super.users";
+/// Kafka's setting for the users whom no ACL restricts, separated by semicolons.
+pub const SUPER_USERS: &str = "super.users";
 pub(super) const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 const TIMESTAMP_DIFFERENCE: &str = "log.message.timestamp.difference.max.ms";
 

@@ -35,6 +35,7 @@ pub use self::release::{KafkaRelease, TargetRelease};
 use self::removed::advice;
 pub use self::startable::refusals;
 pub use self::with_controllers::in_kraft_mode;
+use crate::cluster_settings::SUPER_USERS;
 use crate::cluster_settings::{Role, role_of};
 use crate::definitions::{ConfigDefs, ConfigType};
 use crate::{BrokerConfig, Properties, Voters, is_secret};
@@ -60,7 +61,6 @@ pub const PASSWORD: &str = "CHANGE-THIS-PASSWORD";
 
 /// Kafka's setting that maps listener names to security protocols.
 pub const PROTOCOL_MAP: &str = "listener.security.protocol.map";
-const SUPER_USERS: &str = "super.users";
 
 /// Where the controllers are, for the configurations that are proposed.
 #[derive(Debug, Clone, PartialEq, Eq)]

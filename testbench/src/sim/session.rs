@@ -141,17 +141,20 @@ impl ZkSession for SimSession {
     }
 
     fn multi_read(&self, reads: Vec<ZkRead>) -> ZkFuture<Vec<ReadOutcome>> {
-        let decides = reads.iter().map(ZkRead::path).take(CLAIMED_NODES.len()).eq(CLAIMED_NODES);
+        // Where each read is among the claimed nodes, if these reads are of all of those and of nothing else.
+        let places: Option<Vec<usize>> =
+            reads.iter().map(|read| CLAIMED_NODES.iter().position(|node| *node == read.path())).collect();
+        let first_reads = places.as_ref().and_then(|places| {
+            (0..CLAIMED_NODES.len()).map(|node| places.iter().position(|it| *it == node)).collect::<Option<Vec<_>>>()
+        });
         let answer = self.request(|session| session.multi_read(reads));
-        if !decides {
-            return answer;
-        }
+        let Some((places, first_reads)) = places.zip(first_reads) else { return answer };
         // Decided before the answer arrives, as the answer itself is.
         let (fresh, seen) = (self.fresh.load(Ordering::Relaxed), self.seen.load(Ordering::Relaxed));
         let (net, shift) = (Arc::clone(&self.net), self.tamper.clone());
         Box::pin(async move {
-            let mut outcomes = answer.await?;
-            outcomes.truncate(CLAIMED_NODES.len());
+            let answered = answer.await?;
+            let mut outcomes: Vec<_> = first_reads.into_iter().map(|read| answered[read].clone()).collect();
             if fresh && let Some(moment) = net.stale(seen) {
                 outcomes = moment
                     .into_iter()
@@ -159,9 +162,7 @@ impl ZkSession for SimSession {
                     .collect();
             }
             shift.decisive(&net, &mut outcomes);
-            // The store reads all but the last again, in reverse order.
-            outcomes.extend(outcomes.clone().into_iter().rev().skip(1));
-            Ok(outcomes)
+            Ok(places.into_iter().map(|node| outcomes[node].clone()).collect())
         })
     }
 

@@ -4,6 +4,7 @@
 use broker_service::channel::BrokerSettings;
 use broker_service::settings::ListenerSettings;
 use checks::MachineFault;
+use kafka_config::cluster_settings::SUPER_USERS;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{Properties, SecurityProtocol};
@@ -11,8 +12,6 @@ use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use crate::machine::{ScriptOutput, encode};
-
-const SUPER_USERS: &str = "super.users";
 
 /// A trial with the file of Kafka's controller.
 pub(super) struct PluginTrial<'a> {

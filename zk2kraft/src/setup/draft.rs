@@ -15,15 +15,13 @@ use broker_service::decide::named_users::LOGIN;
 use broker_service::kerberos::GSSAPI;
 use checks::BrokerFacts;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX};
-use kafka_config::cluster_settings::{ClusterSettings, Fix, MismatchKind, Role, compare, role_of};
+use kafka_config::cluster_settings::{ClusterSettings, Fix, MismatchKind, Role, SUPER_USERS, compare, role_of};
 use kafka_config::controller_config::keys;
 use kafka_config::jaas::{self, LoginModule, Sections};
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol, is_secret};
 use metadata_core::metadata_version::MetadataVersion;
 
 use super::controller_file::{FURTHER_KEYSTORE, SECRETS};
-
-const SUPER_USERS: &str = "super.users";
 
 /// Where a broker has certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
