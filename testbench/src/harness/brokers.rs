@@ -72,6 +72,13 @@ impl Broker {
         })
     }
 
+    /// Puts these jars on the class path of both its releases.
+    pub(crate) fn install_plugins(&mut self, jars: &[PathBuf]) {
+        for release in [&mut self.zookeeper_mode_release, &mut self.kraft_mode_release] {
+            *release = release.clone().with_plugins(jars);
+        }
+    }
+
     /// The file with its settings in ZooKeeper mode, which each such start writes.
     pub(crate) fn zookeeper_mode_file(&self) -> PathBuf {
         self.folder.join(format!("broker-{}.properties", self.id))

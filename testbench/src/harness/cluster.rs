@@ -226,7 +226,7 @@ impl<'a> Cluster<'a> {
     /// Hands the finalized cluster over to Kafka 4, and returns Kafka's controller.
     pub(crate) async fn hand_over(&self) -> Result<KafkaServer, Failure> {
         self.operator.require(&["hand-over", "--to", "4.4"]).await?;
-        let kafka = self.run.lab.kafka(Release::V4).await?;
+        let kafka = self.run.lab.kafka(Release::V4).await?.with_plugins(self.brokers[0].kraft_mode_release.plugins());
         let file = self.controllers.folder.join(format!("controller-{FIRST_CONTROLLER}/kafka.properties"));
         let spec = ServerSpec::new(&kafka, "controller", &self.run.folder, Properties::new());
         KafkaServer::start(ServerSpec { file: Some(file), ..spec })

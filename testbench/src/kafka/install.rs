@@ -66,6 +66,11 @@ impl Kafka {
         Self { class_path: paths.collect::<Vec<_>>().join(":").into(), plugins: jars.into(), ..self }
     }
 
+    /// The jars that were added to it.
+    pub(crate) fn plugins(&self) -> &[PathBuf] {
+        &self.plugins
+    }
+
     /// All its jars, separated by colons.
     pub(crate) fn class_path(&self) -> &str {
         &self.class_path

@@ -17,6 +17,8 @@ pub(super) struct Circumstances<'a> {
     pub(super) request: Option<&'a Request>,
     /// The reference's partitions.
     pub(super) partitions: &'a [PartitionSeen],
+    /// Whether the brokers have a principal builder that is not Kafka's.
+    pub(super) has_builder: bool,
 }
 
 /// The stages in which a difference exists.
@@ -85,6 +87,18 @@ const EXPLANATIONS: &[Explanation] = &[
                and have been carried out all the same, as after a timeout ([how often](kafka-4.md#admin-clients-half-way)).",
         covers: |it, _| {
             it.about() == "first answer" && it.migrated == "NOT_CONTROLLER" || it.migrated == CONNECTION_DROPPED
+        },
+    },
+    Explanation {
+        name: "named users only",
+        period: Period::UntilTheLastRestart,
+        text: "With a principal builder of your own, only the users that you name can create and delete topics, add and move partitions, \
+               and elect leaders. Other users get the error for a missing right ([plug-ins.md](plug-ins.md)).",
+        covers: |it, when| {
+            when.has_builder
+                && when.request.is_some_and(Request::changes_partitions)
+                && it.about().ends_with("answer")
+                && it.migrated.ends_with("_AUTHORIZATION_FAILED")
         },
     },
     Explanation {
@@ -342,7 +356,13 @@ mod tests {
             let request = question.ends_with("answer").then_some(&creation);
             let explained = explain(
                 &difference,
-                &Circumstances { stage, fault: has_fault.then_some(Fault::Killed), request, partitions: &[] },
+                &Circumstances {
+                    stage,
+                    fault: has_fault.then_some(Fault::Killed),
+                    request,
+                    partitions: &[],
+                    has_builder: false,
+                },
             );
             assert_eq!(explained.is_some(), is_explained, "{stage:?}: {difference}");
         }
@@ -359,8 +379,13 @@ mod tests {
             let (name, key) = ("t".to_owned(), "no.such.config");
             let request = Request::AlterConfig { resource: "TOPIC", name, operation, key, value: Some("1") };
             let difference = Difference::between("Java", "topic t: answer", answers).unwrap();
-            let circumstances =
-                Circumstances { stage: Stage::Upgraded, fault: None, request: Some(&request), partitions: &[] };
+            let circumstances = Circumstances {
+                stage: Stage::Upgraded,
+                fault: None,
+                request: Some(&request),
+                partitions: &[],
+                has_builder: false,
+            };
             assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{operation}: {difference}");
         }
     }
@@ -379,7 +404,13 @@ mod tests {
         ] {
             let question = format!("topic {topic}: messages of partition 0");
             let difference = Difference::between("Java", &question, ["[1, 2]", migrated]).unwrap();
-            let circumstances = Circumstances { stage, fault: Some(fault), request: Some(&request), partitions: &[] };
+            let circumstances = Circumstances {
+                stage,
+                fault: Some(fault),
+                request: Some(&request),
+                partitions: &[],
+                has_builder: false,
+            };
             assert_eq!(
                 explain(&difference, &circumstances).is_some(),
                 is_explained,
@@ -404,7 +435,8 @@ mod tests {
                 replicas,
                 isr: Vec::new(),
             });
-            let circumstances = Circumstances { stage, fault: None, request: Some(&request), partitions };
+            let circumstances =
+                Circumstances { stage, fault: None, request: Some(&request), partitions, has_builder: false };
             assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{stage:?}: {partitions:?}");
         }
     }
@@ -414,8 +446,13 @@ mod tests {
         let difference = Difference::between("Java", "topic t: answer", ["REASSIGNMENT_IN_PROGRESS", "OK"]).unwrap();
         let addition = Request::AddPartitions { topic: "t".to_owned(), total: 2, assignment: Vec::new() };
         for (request, is_explained) in [(addition, true), (Request::creation("t", Vec::new()), false)] {
-            let circumstances =
-                Circumstances { stage: Stage::TAKEN_OVER, fault: None, request: Some(&request), partitions: &[] };
+            let circumstances = Circumstances {
+                stage: Stage::TAKEN_OVER,
+                fault: None,
+                request: Some(&request),
+                partitions: &[],
+                has_builder: false,
+            };
             assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{request:?}");
         }
     }

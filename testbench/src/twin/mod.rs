@@ -103,7 +103,7 @@ pub(crate) fn describe_history(seed: u64, quick: bool) -> Result<Vec<String>, Fa
     let lines = settings.lines.iter().map(|(key, value)| format!("{key}={value}"));
     let head = format!(
         "configuration: {}; access control: {}; racks: {}; migration settings: {}; banned host: {}; ACL with a host: {}; \
-         logins expire: {}; control plane: {}; ZooKeeper {}",
+         logins expire: {}; control plane: {}; principal builder: {}; ZooKeeper {}",
         settings.source,
         settings.is_secured,
         settings.has_racks,
@@ -112,6 +112,7 @@ pub(crate) fn describe_history(seed: u64, quick: bool) -> Result<Vec<String>, Fa
         settings.is_secured && settings.denies_a_host,
         settings.is_secured && settings.limits_sessions,
         settings.has_control_plane,
+        settings.has_builder,
         settings.zookeeper.version()
     );
     let mut stage = Stage::ZooKeeper;

@@ -60,6 +60,7 @@ pub(super) struct Pair<'a> {
     diverged_configs: BTreeSet<String>,
     next_own_message: u64,
     limits_sessions: bool,
+    has_builder: bool,
     /// At our controller.
     idle_login: Option<IdleLogin>,
     has_exceeded_quota: bool,
@@ -86,6 +87,7 @@ impl<'a> Pair<'a> {
             diverged_configs: BTreeSet::new(),
             next_own_message: FIRST_OWN_MESSAGE,
             limits_sessions: settings.is_secured && settings.limits_sessions,
+            has_builder: settings.has_builder,
             idle_login: None,
             has_exceeded_quota: false,
         };
@@ -256,7 +258,13 @@ impl<'a> Pair<'a> {
         request: Option<&Request>,
     ) -> (BTreeSet<&'static str>, Vec<Difference>) {
         let fault = self.reference.fault.as_ref().map(|it| it.kind);
-        let circumstances = Circumstances { stage: self.migrated.stage, fault, request, partitions: &self.partitions };
+        let circumstances = Circumstances {
+            stage: self.migrated.stage,
+            fault,
+            request,
+            partitions: &self.partitions,
+            has_builder: self.has_builder,
+        };
         let mut names = BTreeSet::new();
         differences.retain(|it| !self.diverged.contains(it.subject()) && !it.is_inherited_from(&self.diverged_configs));
         differences.retain(|it| explain(it, &circumstances).map(|name| names.insert(name)).is_none());

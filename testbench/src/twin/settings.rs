@@ -71,6 +71,8 @@ pub(super) struct BrokerSettings {
     pub(super) limits_sessions: bool,
     /// Whether the brokers have a `control.plane.listener.name`, which Kafka refuses beside migration settings.
     pub(super) has_control_plane: bool,
+    /// Whether a principal builder that is not Kafka's names the users, so that `admin` is no super user.
+    pub(super) has_builder: bool,
     pub(super) zookeeper: ZooKeeperRelease,
 }
 
@@ -96,6 +98,7 @@ impl BrokerSettings {
             denies_a_host: random.percent(40),
             limits_sessions: random.percent(50),
             has_control_plane: random.percent(40) && !uses_migration_settings,
+            has_builder: random.percent(40) && is_secured && !uses_migration_settings,
             zookeeper: releases[0],
         }
     }

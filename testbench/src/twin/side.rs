@@ -13,7 +13,9 @@ use super::faults::ActiveFault;
 use super::history::{BROKERS, Stage};
 use super::request::{Client, PASSWORD, Request, User};
 use super::settings::BrokerSettings;
-use crate::harness::{Broker, Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, eventually};
+use crate::harness::{
+    Broker, Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, SWAPPING_BUILDER, Setup, build_plugins, eventually,
+};
 use crate::interop::lab::port;
 use crate::kafka::{KafkaServer, PartitionSeen};
 
@@ -24,6 +26,9 @@ const SECURED: [(&str, &str); 4] = [
     ("delegation.token.secret.key", "not-a-secret"),
     ("sasl.enabled.mechanisms", "SCRAM-SHA-256"),
 ];
+/// What the operator of a cluster with a principal builder adds.
+const NAMED_USERS: [(&str, &str); 3] =
+    [(keys::NAMED_USERS_ONLY, "true"), (keys::ADMIN_USERS, "Login:ANONYMOUS"), (keys::BROKER_USERS, "Login:ANONYMOUS")];
 const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,CLIENT:SASL_PLAINTEXT,CONTROL:PLAINTEXT";
 const SCRAM: (&str, &str) = (
     "listener.name.client.scram-sha-256.sasl.jaas.config",
@@ -68,7 +73,15 @@ impl<'a> Side<'a> {
             setup = setup.broker_setting(PER_IP_OVERRIDES, &ban);
             setup = setup.controller_setting(&format!("{BROKERS_PREFIX}{PER_IP_OVERRIDES}"), &ban);
         }
+        if settings.has_builder {
+            setup = setup.setting("principal.builder.class", SWAPPING_BUILDER);
+            setup = NAMED_USERS.iter().fold(setup, |setup, (key, value)| setup.controller_setting(key, value));
+        }
         let mut cluster = Cluster::prepare(run, setup).await?;
+        if settings.has_builder {
+            let jars = [build_plugins(run).await?];
+            cluster.brokers.iter_mut().for_each(|broker| broker.install_plugins(&jars));
+        }
         let mut client_addresses = Vec::new();
         for broker in &mut cluster.brokers {
             if settings.has_racks {

@@ -3,7 +3,7 @@
 use controller::failure::Failure;
 use store_zk::testkit::ZooKeeperRelease;
 
-use super::crossing::{BROKERS, Crossing, usual_spec};
+use super::cluster_in_use::{BROKERS, ClusterInUse, usual_spec};
 use crate::harness::{HOSTS, Run};
 use crate::interop::ClusterSpec;
 use crate::interop::controllers_login::{ControllersLogin, openssl};
@@ -34,20 +34,20 @@ pub(super) async fn with_mtls(run: &Run) -> Result<(), Failure> {
         spec.extra.set(&format!("listener.name.controller.ssl.{store}.type"), "PEM");
         spec.extra.set(&format!("listener.name.controller.ssl.{store}.location"), file.unwrap_or_default().display());
     }
-    let crossing = Crossing::begin(run, spec, &[], &[]).await?;
+    let in_use = ClusterInUse::begin(run, spec, &[], &[]).await?;
     for host in HOSTS {
         let files = format!("-in secrets/{host}.csr -out secrets/{host}.crt");
         openssl(&run.folder, &format!("x509 -req {files} -CA ca.pem -CAkey ca.key -days 30 -copy_extensions copy"))?;
     }
-    let complete = crossing.machines.edit_file(r#""CONTROLLER" = "SSL", "#, "")?;
-    let check = crossing.check().await?;
+    let complete = in_use.machines.edit_file(r#""CONTROLLER" = "SSL", "#, "")?;
+    let check = in_use.check().await?;
     run.check(
         "without a relay there `check` refuses",
         check.was_refused() && check.text.contains("CONTROL_PLANE_LISTENER"),
         "it does",
     );
     std::fs::write(run.folder.join("zk2kraft.toml"), complete).map_err(Failure::unwritten(&run.folder))?;
-    crossing.finish().await
+    in_use.finish().await
 }
 
 /// On ZooKeeper 3.6. Brokers have one mechanism for each other and for their controller, so the listener between them has no login.
@@ -58,13 +58,13 @@ pub(super) async fn with_kerberos(run: &Run) -> Result<(), Failure> {
     spec.extra.set("sasl.mechanism.inter.broker.protocol", "GSSAPI");
     spec.extra.set("listener.name.controller.sasl.enabled.mechanisms", "GSSAPI");
     kdc.set_at("listener.name.controller.gssapi", &mut spec.extra);
-    let crossing = Crossing::begin(run, spec, &[kdc.java_option()], &[]).await?;
+    let in_use = ClusterInUse::begin(run, spec, &[kdc.java_option()], &[]).await?;
     for host in HOSTS {
         kdc.add_server(host, &run.folder.join(format!("secrets/{host}.keytab")))?;
     }
     let realm = kdc.login_of("admin").krb5_conf.unwrap_or_default();
-    crossing
+    in_use
         .machines
         .edit_file("\n[settings]", &format!("\n[settings]\n\"java.security.krb5.conf\" = \"{}\"", realm.display()))?;
-    crossing.finish().await
+    in_use.finish().await
 }

@@ -1,15 +1,15 @@
 //! Kinds of clusters that need more than the usual: each goes half-way, back, and then to Kafka 4's own controllers with the
 //! commands of README, while clients produce, consume and use transactions.
 
+mod cluster_in_use;
 mod control_plane;
-mod crossing;
 mod plugins;
 mod rights;
 mod translated;
 
 use store_zk::testkit::ZooKeeperRelease;
 
-use self::crossing::{Crossing, usual_spec};
+use self::cluster_in_use::{ClusterInUse, usual_spec};
 use self::plugins::Classes;
 use super::scenario::{Catalog, Scenario};
 use crate::harness::Run;
@@ -41,5 +41,5 @@ pub(super) const KINDS: Catalog = Catalog {
 };
 
 async fn cross_on_zookeeper_3_4(run: &Run) -> Result<(), controller::failure::Failure> {
-    Crossing::begin(run, usual_spec(run, ZooKeeperRelease::V3_4).await?, &[], &[]).await?.finish().await
+    ClusterInUse::begin(run, usual_spec(run, ZooKeeperRelease::V3_4).await?, &[], &[]).await?.finish().await
 }

@@ -10,18 +10,12 @@ use hyper::body::Incoming;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use store_zk::testkit::{Artifact, ZooKeeperRelease, class_path, maven_jars};
+use store_zk::testkit::{Artifact, ZooKeeperRelease, maven_jars};
 use tokio::task::JoinSet;
 
-use super::crossing::{Crossing, usual_spec};
-use crate::harness::Run;
+use super::cluster_in_use::{ClusterInUse, usual_spec};
+use crate::harness::{Run, SWAPPING_BUILDER, build_plugins};
 use crate::kafka::Release;
-use crate::kafka::compiler::{compile, compiler_artifact};
-
-const SOURCES: [(&str, &str); 2] = [
-    ("ListAuthorizer.java", include_str!("../../../java/plugins/ListAuthorizer.java")),
-    ("SwappingBuilder.java", include_str!("../../../java/plugins/SwappingBuilder.java")),
-];
 
 /// The names of those whom an authorizer with its own rules allows everything, a line for each.
 const ALLOWED: &str = "allowed-users";
@@ -42,7 +36,7 @@ pub(super) enum Classes {
 
 pub(super) async fn run(run: &Run, classes: Classes) -> Result<(), Failure> {
     let has_builder = classes != Classes::OwnAuthorizer;
-    let (mut spec, mut jars) = (usual_spec(run, ZooKeeperRelease::default()).await?, vec![build_jar(run).await?]);
+    let (mut spec, mut jars) = (usual_spec(run, ZooKeeperRelease::default()).await?, vec![build_plugins(run).await?]);
     run.shell(&format!("printf '%s\\n' ANONYMOUS kafka admin worker >{ALLOWED}"))?;
     let (url, _policies) = serve_policies(run.folder.join(ALLOWED)).await?;
     match classes {
@@ -62,30 +56,28 @@ pub(super) async fn run(run: &Run, classes: Classes) -> Result<(), Failure> {
         }
     }
     if has_builder {
-        spec.extra.set("principal.builder.class", "plugins.SwappingBuilder");
+        spec.extra.set("principal.builder.class", SWAPPING_BUILDER);
     }
-    let mut crossing = Crossing::begin(run, spec, &[], &jars).await?;
+    let mut in_use = ClusterInUse::begin(run, spec, &[], &jars).await?;
     if has_builder {
-        (crossing.users.admin, crossing.users.guests) = ("root", &["guest", "admin"]);
+        (in_use.users.admin, in_use.users.guests) = ("root", &["guest", "admin"]);
     }
 
     run.shell("mv kafka-4/libs/plugins.jar aside.jar")?;
-    let check = crossing.check().await?;
+    let check = in_use.check().await?;
     run.shell("mv aside.jar kafka-4/libs/plugins.jar")?;
     for code in ["NAMED_USERS_ONLY", "CLASS_MISSING  machine"] {
         run.check(&format!("`check` blocks with {code}"), check.was_refused() && check.text.contains(code), "it does");
     }
     let admins = if has_builder { "Login:root;User:admin" } else { "User:admin" };
-    crossing
-        .machines
-        .edit_file(r#""zk2kraft.admin.users" = """#, &format!(r#""zk2kraft.admin.users" = "{admins}""#))?;
-    crossing.machines.edit_file("\n[controllers]", "accept = [\"NAMED_USERS_ONLY\"]\n[controllers]")?;
+    in_use.machines.edit_file(r#""zk2kraft.admin.users" = """#, &format!(r#""zk2kraft.admin.users" = "{admins}""#))?;
+    in_use.machines.edit_file("\n[controllers]", "accept = [\"NAMED_USERS_ONLY\"]\n[controllers]")?;
     if classes == Classes::OwnAuthorizer {
-        allow_controllers_user(run, &crossing).await?;
+        allow_controllers_user(run, &in_use).await?;
     }
     if classes == Classes::OpaAndBuilder {
         run.shell("sed -i s/jackson-module-scala/absent-library/g kafka-4/bin/kafka-server-start.sh")?;
-        let check = crossing.check().await?;
+        let check = in_use.check().await?;
         run.shell("sed -i s/absent-library/jackson-module-scala/g kafka-4/bin/kafka-server-start.sh")?;
         let is_named = check.was_refused() && check.text.contains("NoClassDefFoundError: com/fasterxml");
         run.check(
@@ -94,20 +86,20 @@ pub(super) async fn run(run: &Run, classes: Classes) -> Result<(), Failure> {
             check,
         );
     }
-    crossing.restart_brokers().await?;
+    in_use.restart_brokers().await?;
     if classes == Classes::OwnAuthorizer {
         run.shell(&format!("sed -i s/^controller-/former-/ {ALLOWED}"))?;
-        let migrate = crossing.machines.run(&mut crossing.cluster, &["migrate", "--yes"]).await?;
+        let migrate = in_use.machines.run(&mut in_use.cluster, &["migrate", "--yes"]).await?;
         let is_refused = migrate.was_refused() && migrate.text.contains("was refused ClusterAction");
         run.check("nothing is finalized once the class refuses that user again", is_refused, migrate);
         run.shell(&format!("sed -i s/^former-/controller-/ {ALLOWED}"))?;
     }
-    crossing.hand_over().await
+    in_use.hand_over().await
 }
 
 /// Follows the advice of `check`.
-async fn allow_controllers_user(run: &Run, crossing: &Crossing<'_>) -> Result<(), Failure> {
-    let check = crossing.check().await?;
+async fn allow_controllers_user(run: &Run, in_use: &ClusterInUse<'_>) -> Result<(), Failure> {
+    let check = in_use.check().await?;
     let user = check.text.split_once("will log in there as ").and_then(|(_, rest)| Some(rest.split_once(':')?.0));
     let is_named = check.was_refused() && check.text.contains("PLUGIN_TRIAL_FAILED") && user.is_some();
     run.check(
@@ -116,19 +108,6 @@ async fn allow_controllers_user(run: &Run, crossing: &Crossing<'_>) -> Result<()
         user.unwrap_or(&check.text),
     );
     run.shell(&format!("echo {} >>{ALLOWED}", user.unwrap_or_default())).map(drop)
-}
-
-async fn build_jar(run: &Run) -> Result<PathBuf, Failure> {
-    let (kafka, folder, shell) = (run.lab.kafka(Release::V3_9).await?, run.folder.clone(), run.lab.shell().clone());
-    blocking("the plug-ins were not compiled", move || {
-        let compiler =
-            maven_jars("compiler", &[compiler_artifact()], &|line| shell.note(line)).map_err(Failure::failed)?;
-        compile(kafka.java(), &format!("{}:{}", class_path(&compiler), kafka.class_path()), &SOURCES, &folder)
-            .map_err(Failure::failed)
-    })
-    .await?;
-    run.shell("python3 -m zipfile -c plugins.jar classes/plugins")?;
-    Ok(run.folder.join("plugins.jar"))
 }
 
 /// The plug-in, and the libraries that it needs and Kafka 4 no longer has.

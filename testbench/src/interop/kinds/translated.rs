@@ -5,7 +5,7 @@ use store_zk::testkit::ZooKeeperRelease;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use super::crossing::{BROKERS, Crossing, plain_logins, usual_spec};
+use super::cluster_in_use::{BROKERS, ClusterInUse, plain_logins, usual_spec};
 use super::rights::Users;
 use crate::harness::{HOSTS, Run};
 use crate::interop::lab::port;
@@ -52,12 +52,12 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         spec.own.insert(id, own.with("advertised.listeners", format!("EXTERNAL://{front}")));
         bootstrap = front;
     }
-    let mut crossing = Crossing::begin(run, spec, &[], &[]).await?;
-    crossing.users = Users::at(&bootstrap);
-    crossing.users.listed_host = Some(BALANCER);
+    let mut in_use = ClusterInUse::begin(run, spec, &[], &[]).await?;
+    in_use.users = Users::at(&bootstrap);
+    in_use.users.listed_host = Some(BALANCER);
     let is_warned =
-        async |crossing: &Crossing<'_>| Ok::<_, Failure>(crossing.check().await?.text.contains("RELAY_UNTRANSLATED"));
-    run.check("`check` notices the load balancer", is_warned(&crossing).await?, "RELAY_UNTRANSLATED");
+        async |in_use: &ClusterInUse<'_>| Ok::<_, Failure>(in_use.check().await?.text.contains("RELAY_UNTRANSLATED"));
+    run.check("`check` notices the load balancer", is_warned(&in_use).await?, "RELAY_UNTRANSLATED");
     // The ports after the controllers' first one are theirs too.
     (0..8).try_for_each(|_| port().map(drop))?;
     let mut lines = String::new();
@@ -69,7 +69,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         let (listen, advertise): (Vec<_>, Vec<_>) = addresses.into_iter().unzip();
         lines.push_str(&format!("{listener} = {{ listen = {listen:?}, advertise = {advertise:?} }}\n"));
     }
-    crossing.machines.edit_file("\n[brokers]", &format!("\n[controllers.addresses]\n{lines}[brokers]"))?;
-    run.check("its advice ends the warning", !is_warned(&crossing).await?, "it is gone");
-    crossing.finish().await
+    in_use.machines.edit_file("\n[brokers]", &format!("\n[controllers.addresses]\n{lines}[brokers]"))?;
+    run.check("its advice ends the warning", !is_warned(&in_use).await?, "it is gone");
+    in_use.finish().await
 }

@@ -37,7 +37,7 @@ pub(super) async fn usual_spec(run: &Run, zookeeper: ZooKeeperRelease) -> Result
 }
 
 /// A cluster in use, for which `init` has run.
-pub(super) struct Crossing<'a> {
+pub(super) struct ClusterInUse<'a> {
     run: &'a Run,
     workload: Workload,
     pub(super) machines: Machines<'a>,
@@ -45,7 +45,7 @@ pub(super) struct Crossing<'a> {
     pub(super) users: Users,
 }
 
-impl<'a> Crossing<'a> {
+impl<'a> ClusterInUse<'a> {
     /// Both releases get these Java options and these jars.
     pub(super) async fn begin(
         run: &'a Run,

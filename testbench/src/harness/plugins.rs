@@ -1,0 +1,32 @@
+//! An authorizer and a principal builder of our own, for brokers and for Kafka's controllers.
+
+use std::path::PathBuf;
+
+use controller::failure::{Failure, blocking};
+use store_zk::testkit::{class_path, maven_jars};
+
+use super::run::Run;
+use crate::kafka::Release;
+use crate::kafka::compiler::{compile, compiler_artifact};
+
+const SOURCES: [(&str, &str); 2] = [
+    ("ListAuthorizer.java", include_str!("../../java/plugins/ListAuthorizer.java")),
+    ("SwappingBuilder.java", include_str!("../../java/plugins/SwappingBuilder.java")),
+];
+
+/// A principal builder that calls the login `root` the user `admin`, and the login `admin` the user `visitor`.
+pub(crate) const SWAPPING_BUILDER: &str = "plugins.SwappingBuilder";
+
+/// Compiles both into a jar in the run's folder.
+pub(crate) async fn build_plugins(run: &Run) -> Result<PathBuf, Failure> {
+    let (kafka, folder, shell) = (run.lab.kafka(Release::V3_9).await?, run.folder.clone(), run.lab.shell().clone());
+    blocking("the plug-ins were not compiled", move || {
+        let compiler =
+            maven_jars("compiler", &[compiler_artifact()], &|line| shell.note(line)).map_err(Failure::failed)?;
+        compile(kafka.java(), &format!("{}:{}", class_path(&compiler), kafka.class_path()), &SOURCES, &folder)
+            .map_err(Failure::failed)
+    })
+    .await?;
+    run.shell("python3 -m zipfile -c plugins.jar classes/plugins")?;
+    Ok(run.folder.join("plugins.jar"))
+}
