@@ -167,6 +167,8 @@ async fn check_new_leader(run: &Run, machines: &mut Machines<'_>) -> Result<(), 
             match control::ask::<Value>(&run.folder.join(format!("data/{id}")), &request, drop).await {
                 Ok(Some(_)) => return Err("it was allowed"),
                 Err(refusal) if refusal.reasons().concat().contains("log.cleanup.policy") => return Ok(()),
+                // That reason passes with the next heartbeat, so it must not be the only one.
+                Err(refusal) if refusal.what().contains("can't be restarted now") => return Err("it only has to wait"),
                 Ok(None) | Err(_) => {}
             }
         }
