@@ -19,7 +19,7 @@ use crate::channel::{ChannelSecurity, ask_broker};
 use crate::convert::text;
 use crate::decide::authorize::Authorizer;
 use crate::decide::named_users::{NamedUsers, as_login};
-use crate::wire::{Neighbour, Neighbours};
+use crate::wire::{Neighbour, Neighbours, Request};
 
 /// The brokers in the log, at their inter-broker listener.
 pub(super) struct RegisteredBrokers {
@@ -102,10 +102,13 @@ impl Neighbours for RegisteredBrokers {
     fn may_authorize_by_host(&self, user: Option<&Principal>) -> bool {
         // Either class may go by the address, and there is no way to find out.
         if self.has_foreign_builder || self.named_users.has_foreign_authorizer {
-            let named = |user: &Principal| if self.has_foreign_builder { as_login(user) } else { user.clone() };
-            return user.is_none_or(|user| !self.named_users.admins.contains(&named(user)));
+            return user.is_none_or(|user| is_unnamed(user, &self.named_users, self.has_foreign_builder));
         }
         may_authorize_by_host(&self.log.image(), &self.authorizer, user)
+    }
+
+    fn needs_brokers_classes(&self, request: &Request, user: &Principal) -> bool {
+        needs_brokers_classes(request, user, &self.named_users, self.has_foreign_builder)
     }
 
     async fn list_brokers(&self) -> Option<MetadataResponse> {
@@ -145,6 +148,26 @@ fn brokers_with_protocol<'a>(image: &'a MetadataImage, listener: &str, protocol:
     brokers
 }
 
+/// Whether only a Java class could say what the client that has logged in as `user` may do.
+fn is_unnamed(user: &Principal, named: &NamedUsers, has_foreign_builder: bool) -> bool {
+    let user = if has_foreign_builder { as_login(user) } else { user.clone() };
+    named.is_in_charge_of(&user) && !named.admins.contains(&user)
+}
+
+fn needs_brokers_classes(request: &Request, user: &Principal, named: &NamedUsers, has_foreign_builder: bool) -> bool {
+    let is_unnamed = is_unnamed(user, named, has_foreign_builder);
+    match request {
+        Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_) | Request::AlterClientQuotas(_) => is_unnamed,
+        // The authorizer keeps them.
+        Request::CreateAcls(_) | Request::DeleteAcls(_) => is_unnamed || named.has_foreign_authorizer,
+        // The builder names their owner.
+        Request::CreateDelegationToken(_) | Request::RenewDelegationToken(_) | Request::ExpireDelegationToken(_) => {
+            is_unnamed || has_foreign_builder
+        }
+        _ => false,
+    }
+}
+
 /// Before the copy, the log does not have the ACLs that the brokers apply.
 fn may_authorize_by_host(image: &MetadataImage, authorizer: &Authorizer, user: Option<&Principal>) -> bool {
     image.zk_migration_state() == ZkMigrationState::PreMigration
@@ -177,6 +200,30 @@ mod tests {
         let image = image_of(&[broker(1, 2), broker(2, 3)]);
         let ids: Vec<_> = brokers_with_protocol(&image, "INTERNAL", 3).into_iter().map(|(id, _)| id).collect();
         assert_eq!(ids, [NodeId(2)]);
+    }
+
+    #[test]
+    fn what_any_broker_can_do_is_left_to_them_where_only_their_classes_can_do_it() {
+        let requests = [
+            Request::CreateTopics(Default::default()),
+            Request::AlterClientQuotas(Default::default()),
+            Request::DeleteAcls(Default::default()),
+            Request::CreateDelegationToken(Default::default()),
+        ];
+        let admins = ["User:admin", "Login:root"].map(|it| it.parse().unwrap()).into();
+        let mut named = NamedUsers { admins, ..NamedUsers::default() };
+        for (has_authorizer, has_builder, user, expected) in [
+            (false, false, "guest", [false; 4]),
+            (true, false, "guest", [false, true, true, true]),
+            (true, false, "admin", [false, false, true, false]),
+            (false, true, "admin", [false, true, true, true]),
+            (false, true, "root", [false, false, false, true]),
+        ] {
+            named.has_foreign_authorizer = has_authorizer;
+            let found =
+                requests.each_ref().map(|it| needs_brokers_classes(it, &Principal::user(user), &named, has_builder));
+            assert_eq!(found, expected, "{has_authorizer} {has_builder} {user}");
+        }
     }
 
     #[test]

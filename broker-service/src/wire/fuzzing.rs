@@ -68,6 +68,10 @@ impl Neighbours for ScriptedBroker {
         user.is_some_and(|user| user.name == "owner")
     }
 
+    fn needs_brokers_classes(&self, _: &Request, user: &Principal) -> bool {
+        user.name == "owner"
+    }
+
     async fn list_brokers(&self) -> Option<MetadataResponse> {
         Some(MetadataResponse::default().with_controller_id(3000.into()))
     }

@@ -69,6 +69,9 @@ pub trait Neighbours: Send + Sync + 'static {
     /// Whether the rights of this user at a broker may depend on the client's address; `None` if only the broker knows the user.
     fn may_authorize_by_host(&self, user: Option<&Principal>) -> bool;
 
+    /// Whether any broker in ZooKeeper mode can carry this request out, but no controller, which lacks its authorizer or principal builder.
+    fn needs_brokers_classes(&self, request: &Request, user: &Principal) -> bool;
+
     /// The response to a request for Metadata without topics, for a client whose requests are not relayed; `None` unless brokers
     /// send their clients to this controller.
     async fn list_brokers(&self) -> Option<MetadataResponse>;
@@ -114,6 +117,15 @@ fn changes_brokers_configs(request: &Request) -> bool {
         Request::AlterConfigs(it) => it.resources.iter().any(|it| it.resource_type == broker),
         Request::IncrementalAlterConfigs(it) => it.resources.iter().any(|it| it.resource_type == broker),
         _ => false,
+    }
+}
+
+/// Fails for a request that needs the brokers' Java classes. Kafka's Java client sends it to any node, and asks another one if the
+/// connection ends, but not after a refusal.
+fn leave_to_brokers(request: &Request, user: &Principal, neighbours: &dyn Neighbours) -> Result<(), String> {
+    match neighbours.needs_brokers_classes(request, user) {
+        true => Err(format!("{} of {user} is left to the brokers, which have the Java classes for it", request.name())),
+        false => Ok(()),
     }
 }
 
@@ -221,6 +233,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             if !has_session {
                 return Err("its session has ended, and it has not authenticated again".to_owned());
             }
+            leave_to_brokers(&request, &caller.principal, neighbours)?;
             if !(may_relay && changes_brokers_configs(&request)) {
                 exchange.serve(&mut caller, PendingRequest { heading, request, permit }).await?;
                 continue;

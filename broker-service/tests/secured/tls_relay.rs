@@ -65,6 +65,10 @@ impl Neighbours for OneBroker {
         false
     }
 
+    fn needs_brokers_classes(&self, _: &broker_service::wire::Request, _: &broker_service::Principal) -> bool {
+        false
+    }
+
     async fn list_brokers(&self) -> Option<kafka_protocol::messages::MetadataResponse> {
         Some(kafka_protocol::messages::MetadataResponse::default().with_controller_id(3000.into()))
     }

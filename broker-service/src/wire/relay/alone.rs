@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Message};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::{Neighbours, assumed_versions, is_ours, with_ours};
+use super::{Neighbours, assumed_versions, is_ours, leave_to_brokers, with_ours};
 use crate::convert::text;
 use crate::wire::connection::Exchange;
 use crate::wire::{Caller, Request, Response};
@@ -39,7 +39,10 @@ pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
                 };
                 exchange.answer(&pending.heading, &Response::ApiVersions(with_ours(theirs))).await?;
             }
-            request if is_ours(request.key()) => exchange.serve(&mut caller, pending).await?,
+            request if is_ours(request.key()) => {
+                leave_to_brokers(request, &caller.principal, neighbours)?;
+                exchange.serve(&mut caller, pending).await?;
+            }
             request => return Err(format!("{} is for a broker", request.name())),
         }
     }

@@ -44,11 +44,12 @@ impl Service for Controller {
 struct One {
     port: u16,
     authorizes_by_host: bool,
+    has_foreign_class: bool,
 }
 
 impl One {
     fn at(port: u16) -> Self {
-        Self { port, authorizes_by_host: false }
+        Self { port, authorizes_by_host: false, has_foreign_class: false }
     }
 }
 
@@ -69,6 +70,10 @@ impl Neighbours for One {
 
     fn may_authorize_by_host(&self, _: Option<&Principal>) -> bool {
         self.authorizes_by_host
+    }
+
+    fn needs_brokers_classes(&self, request: &Request, _: &Principal) -> bool {
+        self.has_foreign_class && matches!(request, Request::IncrementalAlterConfigs(_))
     }
 
     async fn list_brokers(&self) -> Option<kafka_protocol::messages::MetadataResponse> {
@@ -365,10 +370,20 @@ async fn a_broker_checks_a_change_of_the_brokers_configs_unless_it_would_need_th
         let request =
             IncrementalAlterConfigsRequest::default().with_resources(resources.iter().map(resource).collect());
         let (mut client, controller, _relaying) =
-            Client::of(One { port: broker(|_| None).await, authorizes_by_host }, false);
+            Client::of(One { authorizes_by_host, ..One::at(broker(|_| None).await) }, false);
         client.ask(&request, 1).await.unwrap();
         assert_eq!(controller.0.lock().unwrap().is_empty(), is_relayed, "{resources:?}");
     }
+}
+
+#[tokio::test]
+async fn a_request_that_needs_the_brokers_classes_ends_the_connection() {
+    let one = One { authorizes_by_host: true, has_foreign_class: true, ..One::at(broker(|_| None).await) };
+    let (mut client, controller, relaying) = Client::of(one, false);
+    client.ask(&CreateTopicsRequest::default(), 5).await.expect("only a controller can answer that");
+    assert_eq!(client.ask(&kafka_protocol::messages::IncrementalAlterConfigsRequest::default(), 1).await, None);
+    assert!(relaying.await.unwrap().is_err_and(|why| why.contains("left to the brokers")));
+    assert_eq!(*controller.0.lock().unwrap(), ["CreateTopics by User:ANONYMOUS"]);
 }
 
 #[tokio::test]
@@ -386,7 +401,7 @@ async fn only_a_login_reaches_a_broker_that_may_authorize_by_host() {
         let mut answered = Vec::new();
         // Without a body, so those for a controller are invalid. More keys than Kafka has assigned.
         for key in 0..128 {
-            let (mut client, _, _relaying) = Client::of(One { port, authorizes_by_host: true }, sasl);
+            let (mut client, _, _relaying) = Client::of(One { authorizes_by_host: true, ..One::at(port) }, sasl);
             let frame = [&10_i32.to_be_bytes()[..], &i16::to_be_bytes(key), &[0; 8]].concat();
             client.0.write_all(&frame).await.unwrap();
             answered.extend(client.0.read_u32().await.ok().map(|_| key));
