@@ -35,8 +35,7 @@ pub use self::release::{KafkaRelease, TargetRelease};
 use self::removed::advice;
 pub use self::startable::refusals;
 pub use self::with_controllers::in_kraft_mode;
-use crate::cluster_settings::SUPER_USERS;
-use crate::cluster_settings::{Role, role_of};
+use crate::cluster_settings::{Role, SUPER_USERS, role_of};
 use crate::definitions::{ConfigDefs, ConfigType};
 use crate::{BrokerConfig, Properties, Voters, is_secret};
 

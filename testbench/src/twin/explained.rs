@@ -93,12 +93,19 @@ const EXPLANATIONS: &[Explanation] = &[
         name: "named users only",
         period: Period::UntilTheLastRestart,
         text: "With a principal builder of your own, only the users that you name can create and delete topics, add and move partitions, \
-               and elect leaders. Other users get the error for a missing right ([plug-ins.md](plug-ins.md)).",
+               elect leaders, and change SCRAM users. Other users get the error for a missing right, and in librdkafka their changes of \
+               configs and ACLs time out ([plug-ins.md](plug-ins.md)).",
         covers: |it, when| {
-            when.has_builder
-                && when.request.is_some_and(Request::changes_partitions)
-                && it.about().ends_with("answer")
-                && it.migrated.ends_with("_AUTHORIZATION_FAILED")
+            let is_refused = match when.request {
+                Some(Request::AlterConfig { .. } | Request::AlterAcl { .. }) => {
+                    it.asker == "Librdkafka" && it.migrated == TIMED_OUT
+                }
+                Some(request) if request.changes_partitions() || matches!(request, Request::AlterPassword { .. }) => {
+                    it.migrated.ends_with("_AUTHORIZATION_FAILED")
+                }
+                _ => false,
+            };
+            when.has_builder && it.about().ends_with("answer") && is_refused
         },
     },
     Explanation {

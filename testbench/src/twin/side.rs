@@ -98,11 +98,14 @@ impl<'a> Side<'a> {
                 broker.settings.set("control.plane.listener.name", "CONTROL");
             }
         }
-        if settings.has_control_plane {
+        if !settings.uses_migration_settings {
+            // `check` reads the file before the controllers complete it, and refuses another relay without this one.
             let between = cluster.controllers.first_address_among_brokers()?;
-            for (listener, address) in [("PLAINTEXT", between), ("CONTROL", format!("localhost:{}", port()?))] {
-                cluster.controllers.settings.set(&keys::relay(listener), format!("{FIRST_CONTROLLER}@{address}"));
-            }
+            cluster.controllers.settings.set(&keys::relay("PLAINTEXT"), format!("{FIRST_CONTROLLER}@{between}"));
+        }
+        if settings.has_control_plane {
+            let address = format!("{FIRST_CONTROLLER}@localhost:{}", port()?);
+            cluster.controllers.settings.set(&keys::relay("CONTROL"), address);
         }
         let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
         cluster.controllers.settings.set(keys::BROKER_FILE, file);
