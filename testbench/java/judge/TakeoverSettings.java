@@ -1,5 +1,6 @@
 package judge;
 
+import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.io.Writer;
 import java.nio.file.Files;
@@ -7,6 +8,8 @@ import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.security.KeyStore;
 import java.security.cert.Certificate;
+import java.security.cert.CertificateFactory;
+import java.security.cert.X509Certificate;
 import java.util.Base64;
 import java.util.Collections;
 import java.util.HashMap;
@@ -27,6 +30,7 @@ import org.apache.kafka.common.config.types.Password;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.security.JaasContext;
 import org.apache.kafka.common.security.JaasUtils;
+import org.apache.kafka.common.security.auth.KafkaPrincipal;
 import org.apache.kafka.common.security.plain.PlainLoginModule;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -41,6 +45,8 @@ final class TakeoverSettings {
     private final KafkaConfig broker;
     private final Path folder;
     private final Properties controller = new Properties(), client = new Properties();
+    /** The name with which the brokers log in at each other. */
+    private String brokersLogin = KafkaPrincipal.ANONYMOUS.getName();
 
     TakeoverSettings(KafkaConfig broker, int nodeId, String dataDirectory, Path folder) throws IOException, GeneralSecurityException {
         this.broker = broker;
@@ -69,6 +75,7 @@ final class TakeoverSettings {
         // The controller can't load these classes, and the operator has to say that the cluster can do without.
         Stream.of("create.topic.policy.class.name", "alter.config.policy.class.name", "client.quota.callback.class")
             .filter(file::containsKey).forEach(key -> controller.setProperty("zk2kraft.accept." + key, "true"));
+        nameUsers();
         // No broker comes in KRaft mode, but with an authorizer the controller refuses an anonymous listener for them.
         controller.setProperty(ownPrefix + "sasl.enabled.mechanisms", "PLAIN");
         controller.setProperty(ownPrefix + "plain.sasl.jaas.config", PlainLoginModule.class.getName() + " required username=\"zk2kraft\" password=\"unused\" user_zk2kraft=\"unused\";");
@@ -86,6 +93,17 @@ final class TakeoverSettings {
         if (value instanceof Password password) return password.value();
         if (value instanceof List<?> all) return all.stream().map(TakeoverSettings::text).collect(Collectors.joining(","));
         return value instanceof Class<?> type ? type.getName() : value.toString();
+    }
+
+    /**
+     * These count only if the brokers have an authorizer or a principal builder of their own. The tests administer a cluster with the
+     * brokers' login, unless that is the anonymous one, which their users without rights have too, or with a certificate of that name.
+     */
+    private void nameUsers() {
+        String names = "Login:" + brokersLogin + ";User:" + brokersLogin;
+        controller.setProperty("zk2kraft.named.users.only", "true");
+        controller.setProperty("zk2kraft.broker.users", names);
+        if (!brokersLogin.equals(KafkaPrincipal.ANONYMOUS.getName())) controller.setProperty("zk2kraft.admin.users", names + ";Login:O=A client,CN=super-user");
     }
 
     private void addZooKeeperLogin() throws IOException {
@@ -113,6 +131,7 @@ final class TakeoverSettings {
             if (listener.equals(broker.interBrokerListenerName()) && mechanism.equals(broker.saslMechanismInterBrokerProtocol())) {
                 client.setProperty("sasl.mechanism", mechanism);
                 client.setProperty("sasl.jaas.config", jaas);
+                if (entry.getOptions().get("username") instanceof String name) brokersLogin = name;
                 if (mechanism.equals("GSSAPI")) addRealm(client, entry);
                 if (mechanism.equals("OAUTHBEARER")) addUnsignedToken(entry);
             }
@@ -147,8 +166,15 @@ final class TakeoverSettings {
         controller.setProperty(clientAuth, text(broker.originals().getOrDefault(clientAuth, hasSasl ? "none" : settings.get("ssl.client.auth"))));
         controller.setProperty(listener.configPrefix() + "ssl.principal.mapping.rules", text(settings.get("ssl.principal.mapping.rules")));
         if (!listener.equals(broker.interBrokerListenerName())) return;
+        if (!hasSasl && !controller.getProperty(clientAuth).equals("none")) brokersLogin = readSubject(Files.readString(Path.of(own)));
         client.putAll(stores);
         client.setProperty("ssl.endpoint.identification.algorithm", "");
+    }
+
+    private static String readSubject(String pem) throws GeneralSecurityException {
+        byte[] chain = pem.substring(pem.indexOf("-----BEGIN CERTIFICATE")).getBytes();
+        X509Certificate first = (X509Certificate) CertificateFactory.getInstance("X.509").generateCertificate(new ByteArrayInputStream(chain));
+        return first.getSubjectX500Principal().getName();
     }
 
     /** The content of {@code keystore} or {@code truststore}, as PEM. */
