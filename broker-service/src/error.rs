@@ -57,6 +57,7 @@ errors! {
     InvalidRequest = 42, "INVALID_REQUEST";
     PolicyViolation = 44, "POLICY_VIOLATION";
     SecurityDisabled = 54, "SECURITY_DISABLED";
+    OperationNotAttempted = 55, "OPERATION_NOT_ATTEMPTED";
     KafkaStorageError = 56, "KAFKA_STORAGE_ERROR";
     SaslAuthenticationFailed = 58, "SASL_AUTHENTICATION_FAILED";
     DelegationTokenAuthDisabled = 61, "DELEGATION_TOKEN_AUTH_DISABLED";

@@ -8,7 +8,7 @@
 //! | to move leaders away from a failed disk | it has reported no failed log directory, and has no offline replica |
 //! | to direct clients there that create topics or move partitions | its Metadata responses name this controller |
 //! | to change ISRs | this controller has answered an AlterPartition from it |
-//! | to give ids to new producers | this controller has answered an AllocateProducerIds from it |
+//! | to give ids to new producers | this controller has answered an AllocateProducerIds from it; nothing with protocol 2.8, where it takes them from ZooKeeper |
 //! | for a controlled shutdown | nothing: it finds the controller in the same way as for ISRs |
 //!
 //! The last three rows only concern brokers without migration settings. A broker with them uses the controllers in its
@@ -79,7 +79,7 @@ pub struct Acts {
     pub is_alone: bool,
     /// Whether the operator has left it out, so that it is not made to ask for anything.
     pub is_left_out: bool,
-    /// Whether it has asked for producer ids, and got an answer.
+    /// Whether it has asked for producer ids and got an answer, or takes them from ZooKeeper.
     pub producer_ids: bool,
 }
 

@@ -7,13 +7,13 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use broker_service::Principal;
-use broker_service::channel::{BrokerSettings, Followable};
+use broker_service::channel::BrokerSettings;
 use broker_service::decide::authorize::Authorizer;
 use broker_service::kerberos::KerberosService;
 use broker_service::settings::ServingSettings;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::kraft_mode::{PluginClass, TargetRelease};
-use kafka_config::{BrokerConfig, SecurityProtocol};
+use kafka_config::{BrokerConfig, BrokerRelease, ProtocolVersion, SecurityProtocol};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
@@ -245,8 +245,10 @@ pub struct BrokerFacts {
     pub not_asked: BTreeMap<NodeId, String>,
     /// Listeners that can't be connected to from here: the broker, the address, and the reason.
     pub unreachable: Vec<(NodeId, String, String)>,
-    /// Whether brokers in KRaft mode could replicate from each, as far as they have answered.
-    pub followable: BTreeMap<NodeId, Followable>,
+    /// The release of each, as far as they have answered.
+    pub releases: BTreeMap<NodeId, BrokerRelease>,
+    /// The same for `inter.broker.protocol.version`.
+    pub protocols: BTreeMap<NodeId, ProtocolVersion>,
     /// The dynamic `listener.security.protocol.map` of those that have one.
     pub dynamic_protocol_maps: BTreeMap<NodeId, String>,
     /// Their configuration files, as far as they are known.
@@ -284,10 +286,19 @@ impl BrokerFacts {
     /// Notes how a broker has answered the question for its settings: as `broker_service::channel::describe_broker` returns it.
     pub fn add_answer(&mut self, id: NodeId, answer: Result<Result<BrokerSettings, String>, String>) {
         match answer {
-            Ok(Ok(settings)) => drop(self.settings.insert(id, settings)),
+            Ok(Ok(settings)) => {
+                self.releases.extend(settings.release.map(|release| (id, release)));
+                self.protocols.extend(settings.protocol().map(|protocol| (id, protocol)));
+                self.settings.insert(id, settings);
+            }
             Ok(Err(denial)) => drop(self.denied.insert(id, denial)),
             Err(reason) => drop(self.not_asked.insert(id, reason)),
         }
+    }
+
+    /// The oldest of their releases, if brokers in KRaft mode need the agent because of it.
+    pub fn old_release(&self) -> Option<BrokerRelease> {
+        self.releases.values().min().copied().filter(|release| release.needs_agent())
     }
 
     /// The file of a broker, if it is known.
@@ -422,6 +433,8 @@ pub enum MachineFault {
     MissingClass(PluginClass, String),
     /// The broker's command line overrides this key, which has another value in KRaft mode.
     Overridden(String),
+    /// The broker needs the agent, and can't be started with it, for this reason.
+    NoAgent(String),
     /// The broker needs this option of Java.
     MissingOption(String),
     /// The broker runs with another setting than its file has.

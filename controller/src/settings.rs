@@ -16,6 +16,7 @@ use broker_service::channel::{
 use checks::{BrokerMode, Code, ControllerFacts, Facts, Finding, Severity, Stage, check, grouped};
 use futures::future::join_all;
 use kafka_config::cluster_settings::ClusterSettings;
+use kafka_config::{BrokerRelease, ProtocolVersion};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, MetadataImage};
@@ -78,6 +79,7 @@ struct Comparison {
     differences: Vec<Finding>,
     /// What would have blocked the takeover, such as a broker that keeps failing to answer.
     objections: Vec<Finding>,
+    protocols: BTreeMap<NodeId, ProtocolVersion>,
 }
 
 impl SettingsCheck {
@@ -126,7 +128,7 @@ impl SettingsCheck {
     }
 
     /// Compares with the brokers in `/brokers/ids`, so that a takeover is refused at once and with all lines to add. A
-    /// broker that does not answer is left to the probe, which holds the claim back.
+    /// broker that does not answer is left to the probe, which holds the claim back. Returns the oldest release, if that needs the agent.
     ///
     /// # Errors
     /// Blocked: a broker or another controller has other settings, or hidden ones can't be compared.
@@ -134,7 +136,7 @@ impl SettingsCheck {
         &self,
         brokers: &BTreeMap<NodeId, BrokerPresence>,
         log: &dyn QuorumLog,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<BrokerRelease>, Failure> {
         const REFUSED: &str = "the brokers can't be taken over with the controllers' settings, and nothing was written";
         let asked = brokers.iter().filter_map(|(id, broker)| {
             let address = broker.endpoints.get(&self.inter_broker_listener)?;
@@ -151,7 +153,7 @@ impl SettingsCheck {
         if !others.is_empty() {
             return Err(Failure::blocked(REFUSED).whys(others).next("restart those, then run the same command again"));
         }
-        Ok(())
+        Ok(facts.brokers.old_release())
     }
 
     /// The differences that the last comparison found, without asking any broker.
@@ -171,6 +173,7 @@ impl SettingsCheck {
         let mut facts = Facts { image: Some(image.clone()), ..Facts::default() };
         facts.zookeeper.problems = held_back;
         facts.controllers.target = self.own.target;
+        facts.brokers.protocols = self.found().protocols.clone();
         check(Stage::Restart, &facts)
     }
 
@@ -221,7 +224,7 @@ impl SettingsCheck {
         if objections != last.objections {
             sentences(&objections).iter().for_each(|sentence| tracing::warn!("{sentence}"));
         }
-        *last = Comparison { differences: found.clone(), objections };
+        *last = Comparison { differences: found.clone(), objections, protocols: facts.brokers.protocols };
         found
     }
 

@@ -4,6 +4,7 @@
 //! - [`definitions`]: every setting of topics and brokers, with its type, default and allowed values, as printed by
 //!   Kafka's own classes;
 //! - [`BrokerConfig`]: a broker's file; [`Voters`], [`SecurityProtocol`], [`jaas`]: the formats of single settings;
+//! - [`BrokerRelease`], [`ProtocolVersion`]: how old a broker is;
 //! - [`controller_config`]: the file from which a controller is started;
 //! - [`differences`]: whether a running broker was started with its file;
 //! - [`cluster_settings`]: the settings that controllers must share with the brokers;
@@ -16,6 +17,7 @@
 
 pub mod address_limits;
 mod broker_config;
+mod broker_release;
 pub mod cluster_settings;
 pub mod container;
 pub mod controller_config;
@@ -32,6 +34,7 @@ mod security_protocol;
 mod voters;
 
 pub use self::broker_config::BrokerConfig;
+pub use self::broker_release::{BrokerRelease, OldestRelease, ProtocolVersion};
 pub use self::error::ConfigError;
 pub use self::passwords::{is_password_key, is_secret};
 pub use self::properties::Properties;

@@ -52,6 +52,7 @@ pub mod leadership;
 pub mod log;
 pub mod metadata_version;
 pub mod placement;
+pub mod producer_ids;
 pub mod projection;
 pub mod record;
 pub mod secret;

@@ -12,9 +12,10 @@ use std::task::{Context, Poll};
 use async_trait::async_trait;
 
 use crate::error::{Error, Result};
-use crate::id::{Offset, Position};
+use crate::id::{Offset, Position, ProducerId};
 use crate::image::MetadataImage;
 use crate::leadership::{AfterClaim, Expected, KraftLeadership, Leadership};
+use crate::producer_ids::ReservedRange;
 use crate::record::VersionedRecord;
 
 /// What a backend supports, as data. The contract suite checks this before it uses a feature, and the migration refuses
@@ -349,6 +350,17 @@ pub trait StoreWriter: Send {
     /// As for [`Self::full_sync`]; `Invalid` also if going on may truncate acknowledged messages.
     async fn overrule(&mut self, image: &MetadataImage, _base: Option<&MetadataImage>) -> Result<SyncReport> {
         self.full_sync(image).await
+    }
+
+    /// Reserves producer ids for the log, if brokers may take ids from this store themselves. The log must then move to the
+    /// returned range, which is above every id that was handed out. `None` if the log can go on as it is, which is the default.
+    ///
+    /// With the log's `next` id, a range that it has is kept unless the store went back in time. With `None` a new one is reserved.
+    ///
+    /// # Errors
+    /// As for [`Self::barrier`]. A range may have been reserved all the same, and then stays unused.
+    async fn reserve_producer_ids(&mut self, _next: Option<ProducerId>) -> Result<Option<ReservedRange>> {
+        Ok(None)
     }
 
     /// Removes what only protects the claim from operators, because the migration is about to be finalized. The claim

@@ -12,6 +12,7 @@ use metadata_core::codec::EncodeError;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{KRaftLeaderEpoch, Position};
 use metadata_core::log::{Append, Gathered, MetadataLog};
+use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::{
     BeginTransactionRecord, EndTransactionRecord, MetadataRecord, VersionedRecord, ZkMigrationState,
 };
@@ -54,6 +55,9 @@ pub async fn copy(
     let begin = BeginTransactionRecord { name: Some(TRANSACTION_NAME.to_owned()), ..Default::default() };
     sink.append(vec![VersionedRecord::new(begin, 0)], Txn::Begin).await?;
     zookeeper.load(&mut sink).await?;
+    // In the same transaction, so that the log never hands out an id before it has its own.
+    let reserved = writer.reserve_producer_ids(None).await?;
+    sink.accept(reserved.map(ReservedRange::to_record).into_iter().collect()).await?;
     sink.flush().await?;
     sink.settle(0).await?;
 

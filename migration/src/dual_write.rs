@@ -15,6 +15,7 @@ use metadata_core::error::{Error, ErrorKind, Outcome, Result};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position};
 use metadata_core::image::{ImageLoader, MetadataDelta, MetadataImage};
 use metadata_core::log::{Append, Gathered, LogBatch, MetadataLog, in_transaction};
+use metadata_core::producer_ids::ReservedRange;
 use metadata_core::projection::Projection;
 use metadata_core::record::{VersionedRecord, ZkMigrationState};
 use metadata_core::store::{MetadataBatch, Receipt, StoreWriter, Txn};
@@ -420,14 +421,16 @@ impl DualWriter {
             if !blockers.is_empty() {
                 return Ok(Err(blockers));
             }
-            // Before the record, because no controller writes to ZooKeeper after it.
+            // Before the record, because no controller writes to ZooKeeper after it. Brokers have taken ids right behind the log's
+            // range, which has no end from now on, so the log jumps above them.
+            let reserved = self.writer.reserve_producer_ids(None).await?.map(ReservedRange::to_record);
             self.writer.prepare_finalization().await?;
             let expected = self.before.position().end_offset;
             // A transaction, so that no broker reads the copy together with what Kafka's controllers remove later:
             // see `isolate_credentials` and `MetadataImage::topic_removal`.
             let record = VersionedRecord::new(ZkMigrationState::PostMigration.to_record(), 0);
             let unlisted = self.before.cluster().unlist_controllers().map(|it| VersionedRecord::new(it, 0));
-            let records = in_transaction("Finalization", unlisted.chain([record]).collect());
+            let records = in_transaction("Finalization", unlisted.chain(reserved).chain([record]).collect());
             match self.log.append(Append { epoch, expected: Some(expected), txn: Txn::None, records }).await {
                 Ok(end) => return Ok(Ok(end)),
                 Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == Outcome::NotApplied => {

@@ -21,7 +21,7 @@ use metadata_core::id::NodeId;
 
 use crate::client::{UnknownCause, WatchFuture, ZkCode, ZkConnector, ZkError, ZkSession, watch_children};
 use crate::error::{connect_error, zk_error};
-use crate::znode::broker::BrokerIdZnode;
+use crate::znode::broker::{BrokerIdZnode, is_controller};
 use crate::znode::notification::decode_log_dir_event;
 use crate::znode::path;
 
@@ -129,6 +129,7 @@ async fn registrations(
     let (mut brokers, mut watches) = (BTreeMap::new(), Vec::new());
     for (id, read) in reads {
         match read.await {
+            Ok((node, watch)) if is_controller(&node.data) => watches.push(watch),
             Ok((node, watch)) => {
                 brokers.insert(id, presence(&node.data, node.stat.czxid));
                 watches.push(watch);

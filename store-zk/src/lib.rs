@@ -53,6 +53,7 @@ mod verify;
 pub mod znode;
 
 pub use broker_ids::ZkBrokerIds;
+pub use chain::ControllerRegistration;
 pub use read::{ReadCounters, ReadTotals};
 pub use restored::RESTORED;
 pub use store::{ZkStore, ZkStoreOptions};

@@ -19,7 +19,7 @@ use tokio::sync::{Mutex, Notify, watch};
 
 use crate::broker_ids::ZkBrokerIds;
 use crate::chain::claim::{Claimant, HeldClaim, claim, position, survey};
-use crate::chain::{ActorOptions, ChainWriter, start};
+use crate::chain::{ActorOptions, ChainWriter, ControllerRegistration, start};
 use crate::client::{REQUEST_SIZE_MAX_DEFAULT, SessionState, ZkConnector, ZkSession};
 use crate::error::connect_error;
 use crate::import::{ImportContext, Imported, Importer, Problem, TopicConfigCheck};
@@ -55,6 +55,8 @@ pub struct ZkStoreOptions {
     /// because they take the claiming controller for one of them. Then ZooKeeper decides the order of changes, and
     /// writers have [`SharedSettings`](metadata_core::store::SharedSettings).
     pub brokers_write: bool,
+    /// How the claiming controller appears in `/brokers/ids`.
+    pub registration: ControllerRegistration,
     /// `zookeeper.set.acl`: whether new znodes get access lists.
     pub secure: bool,
     /// The largest request that the servers accept, in bytes: their `jute.maxbuffer` minus a margin.
@@ -90,6 +92,7 @@ impl ZkStoreOptions {
             check_topic_config: |_, _| Ok(()),
             delete_topics: true,
             brokers_write: false,
+            registration: ControllerRegistration::default(),
             secure: false,
             request_size_max: REQUEST_SIZE_MAX_DEFAULT,
             deletions_share_max: 0.2,
@@ -228,6 +231,7 @@ impl ZkStore {
             voters: self.options.quorum.voters(),
             secure: self.options.secure,
             settings: self.options.settings(),
+            registration: self.options.registration.clone(),
             watermark: self.options.watermark.clone(),
         }
     }

@@ -6,11 +6,13 @@
 //! - [`preflight`] and [`rehearse`] show what would happen before a migration starts; [`plan`] has every step of it, and
 //!   [`report`] puts all this, and what was done, on a page for those who decide;
 //! - [`restart`] prepares a broker's restart into KRaft mode, and `roll` restarts all of them;
+//! - [`agent`] builds what such a broker needs beside releases before 3.5;
 //! - [`fleet`] finds the controllers, [`follow`] prints the progress of one;
 //! - [`export`] turns a stopped cluster into directories that KRaft starts from;
 //! - [`companion`] supports migrations by Apache Kafka's own controllers;
 //! - [`backup`] saves Kafka's part of a ZooKeeper to a file.
 
+pub mod agent;
 pub mod backup;
 pub mod cli;
 pub mod companion;

@@ -126,6 +126,8 @@ pub enum RegistrationRefusal {
     LogOfAnotherAttempt,
     /// It comes in KRaft mode from ZooKeeper mode, or is new, and has not shown yet whether it has a metadata log.
     LogNotAskedFor,
+    /// It comes in KRaft mode without the Java agent, and brokers before Kafka 3.5 take part in the migration.
+    AgentMissing,
 }
 
 impl RegistrationRefusal {
@@ -141,6 +143,7 @@ impl RegistrationRefusal {
             | Self::NotBeforeTheCopy
             | Self::TopicIdsNotCompared
             | Self::LogOfAnotherAttempt
+            | Self::AgentMissing
             | Self::LogNotAskedFor => ResponseError::BrokerIdNotRegistered,
             Self::HasAControllersId
             | Self::NoInterBrokerListener { .. }
@@ -193,6 +196,10 @@ impl fmt::Display for RegistrationRefusal {
                 "has a metadata log from an earlier attempt to start it in KRaft mode, and may set aside the replicas that \
                  this log lacks: stop the broker, delete __cluster_metadata-0 in its metadata.log.dir or first log \
                  directory, and start it again",
+            ),
+            Self::AgentMissing => f.write_str(
+                "was started without the Java agent, so it could not replicate from brokers before Kafka 3.5, and they would lose \
+                 the offsets that it commits: start it with -javaagent in KAFKA_OPTS, as docs/old-releases.md shows",
             ),
             Self::LogNotAskedFor => f.write_str("has not asked for the metadata log yet: it will retry"),
             Self::NoInterBrokerListener { wanted } => write!(

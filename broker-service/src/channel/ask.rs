@@ -7,9 +7,10 @@ use metadata_core::uuid::Uuid;
 use migration::propagate::{ControllerMode, Receiver};
 
 use super::connection::connect;
-use super::describe::setting_of;
+use super::describe::{setting_of, settings_of};
 use super::link::Link;
 use super::security::ChannelSecurity;
+use super::settings::BrokerSettings;
 
 /// Large enough for the response that describes all partitions of a large cluster.
 const WHOLE_CLUSTER_BYTES_MAX: usize = 256 << 20;
@@ -64,6 +65,11 @@ impl BrokerConnection {
     /// As [`Self::ask`].
     pub async fn read_setting(&mut self, id: NodeId, name: &str) -> Result<Option<String>, String> {
         setting_of(&mut self.link, self.own, id, name).await.map_err(|trouble| trouble.to_string())
+    }
+
+    /// The settings of that broker, or why it does not show them.
+    pub(super) async fn read_settings(&mut self, id: NodeId) -> Result<Result<BrokerSettings, String>, String> {
+        settings_of(&mut self.link, self.own, id).await.map_err(|trouble| trouble.to_string())
     }
 
     /// Sends the same request `count` times, without waiting for each response. After an error the connection can't be

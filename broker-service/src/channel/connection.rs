@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kafka_config::OldestRelease;
 use kafka_protocol::messages::{StopReplicaRequest, UpdateMetadataRequest};
 use metadata_core::id::NodeId;
 use migration::propagate::{self, ControllerMode, Receiver};
@@ -13,7 +14,9 @@ use tokio::time::{Instant, sleep};
 use super::deletion::delete;
 use super::encoded::Message;
 use super::link::Link;
+use super::open_logs::send_leader_and_isr;
 use super::queue::Queue;
+use super::release::check_release;
 use super::requests::leader_and_isr;
 use super::security::ChannelSecurity;
 use super::topic_ids;
@@ -46,20 +49,22 @@ impl Turns {
     }
 }
 
+/// A broker, and what it takes to connect to it.
+pub(super) struct Route {
+    pub(super) receiver: Receiver,
+    pub(super) security: Arc<ChannelSecurity>,
+    pub(super) oldest_release: OldestRelease,
+}
+
 /// Delivers the requests in the queue, one at a time, each until it is answered. Never returns.
-pub(super) async fn deliver(
-    receiver: Receiver,
-    queue: Arc<Queue>,
-    security: Arc<ChannelSecurity>,
-    troubles: Arc<Troubles>,
-    turns: Arc<Turns>,
-) {
+pub(super) async fn deliver(route: Route, queue: Arc<Queue>, troubles: Arc<Troubles>, turns: Arc<Turns>) {
+    let receiver = &route.receiver;
     let mut link: Option<Link> = None;
     let mut pauses = Pauses::default();
     let mut said = String::new();
     loop {
         let message = queue.first().await;
-        let outcome = attempt(&receiver, &security, &mut link, &queue, &message, &turns).await;
+        let outcome = attempt(&route, &mut link, &queue, &message, &turns).await;
         troubles.note(receiver.id, outcome.as_ref().map(drop));
         match outcome {
             Ok(refused) => {
@@ -82,8 +87,7 @@ pub(super) async fn deliver(
 
 /// Sends a request, and returns what the broker refused of it.
 async fn attempt(
-    receiver: &Receiver,
-    security: &ChannelSecurity,
+    route: &Route,
     link: &mut Option<Link>,
     queue: &Queue,
     message: &Message,
@@ -92,10 +96,10 @@ async fn attempt(
     let usable = link.take().filter(|link| link.good_until.is_none_or(|until| Instant::now() < until));
     let link = match usable {
         Some(usable) => link.insert(usable),
-        None => link.insert(connect_to_registered_run(receiver, security, message.controller()).await?),
+        None => link.insert(connect_to_registered_run(route, message.controller()).await?),
     };
-    let answered = answered(receiver.id, link, queue, message, turns).await?;
-    refusals(receiver, message, answered)
+    let answered = answered(route.receiver.id, link, queue, message, turns).await?;
+    refusals(&route.receiver, message, answered)
 }
 
 /// What the broker refused of a request.
@@ -136,12 +140,10 @@ pub(super) async fn connect(receiver: &Receiver, security: &ChannelSecurity, own
 /// Brokers recognize such requests by their broker epoch. But one with migration settings has no epoch until it is registered,
 /// and takes every request meanwhile (`ZkBrokerEpochManager.isBrokerEpochStale`): after a power cut it would lead again with a
 /// shorter log. So it must first refuse an outdated epoch. That holds for the whole connection, which can't outlive its process.
-async fn connect_to_registered_run(
-    receiver: &Receiver,
-    security: &ChannelSecurity,
-    own: NodeId,
-) -> Result<Link, Trouble> {
+async fn connect_to_registered_run(route: &Route, own: NodeId) -> Result<Link, Trouble> {
+    let Route { receiver, security, oldest_release } = route;
     let mut link = connect(receiver, security, own).await?;
+    check_release(link.read_release(own).await?, oldest_release)?;
     if let (ControllerMode::KRaft, Some(epoch)) = (receiver.mode, receiver.epoch) {
         let outdated = StopReplicaRequest::default().with_is_k_raft_controller(true).with_broker_epoch(epoch.0 - 1);
         if stop_nothing(&mut link, outdated, own).await? != KafkaError::StaleBrokerEpoch.code() {
@@ -158,7 +160,7 @@ async fn connect_to_registered_run(
 /// # Errors
 /// There is no response, or the controller is not authorized, which Kafka checks first (`KafkaApis.handleStopReplicaRequest`).
 pub(super) async fn stop_nothing(link: &mut Link, request: StopReplicaRequest, own: NodeId) -> Result<i16, Trouble> {
-    let (request, version) = (request.with_controller_id(broker(own)), propagate::StopReplicaRequest::VERSION);
+    let (request, version) = (request.with_controller_id(broker(own)), link.control_versions(own).await?.stop_replica);
     let code = link.ask(&request, version, own).await?.error_code;
     allowed(code).map(|()| code)
 }
@@ -183,8 +185,7 @@ async fn answered(
     let mut of_other_topics = None;
     let codes = match message {
         Message::LeaderAndIsr(it) => {
-            let version = propagate::LeaderAndIsrRequest::VERSION;
-            let answer = link.ask(&leader_and_isr(it), version, own).await?;
+            let answer = send_leader_and_isr(link, to, &mut leader_and_isr(it)).await?;
             queue.note_offline_replicas(it, &answer);
             of_other_topics = topic_ids::of_other_topics(&answer, it);
             if let Some(reason) = &of_other_topics {
@@ -197,8 +198,8 @@ async fn answered(
                 .collect()
         }
         Message::UpdateMetadata(stamp, encoded) => {
-            let version = propagate::UpdateMetadataRequest::VERSION;
-            let body = encoded.body_for(*stamp).await?;
+            let version = link.control_versions(own).await?.update_metadata;
+            let body = encoded.body_for(*stamp, version).await?;
             let turn = turns.of(&body).await;
             let answer = link.ask_encoded::<UpdateMetadataRequest>(&body, turn, version, own);
             vec![answer.await?.error_code]

@@ -3,7 +3,7 @@
 //! StopReplica contains only names, which are not enough. For example, an old tool may have rewritten a topic's znode
 //! without its id, so that ZooKeeper's controller gave it a new one (KAFKA-14190); the replicas under that name then
 //! hold messages that were never deleted. LeaderAndIsr contains ids. A broker compares them with those on its disks
-//! first, and ignores the rest if the leader epoch is outdated (`ReplicaManager.becomeLeaderOrFollower` of Kafka 3.5 to
+//! first, and ignores the rest if the leader epoch is outdated (`ReplicaManager.becomeLeaderOrFollower` of Kafka 2.8 to
 //! 3.9). So this request is sent first.
 //!
 //! | the broker's response for a partition | its replica |
@@ -20,6 +20,7 @@ use metadata_core::id::{NodeId, TopicId};
 use migration::propagate::{self, RequestType, StopReplicaPartition, StopReplicaRequest, TopicStates};
 
 use super::link::Link;
+use super::open_logs::send_leader_and_isr;
 use super::requests::{leader_and_isr, stop_replica};
 use super::topic_ids::list;
 use super::trouble::Trouble;
@@ -35,8 +36,11 @@ pub(super) async fn delete(from: NodeId, link: &mut Link, request: &StopReplicaR
     let mut unasked: Vec<&Topic> = request.topics.iter().collect();
     while !unasked.is_empty() {
         let (asked, later) = each_name_once(unasked);
-        let version = propagate::LeaderAndIsrRequest::VERSION;
-        let answer = link.ask(&question(request, &asked), version, own).await?;
+        let mut question = question(request, &asked);
+        // An earlier deletion under the same name may have closed a log.
+        link.opened_logs.forget(&question);
+        let answer = send_leader_and_isr(link, from, &mut question).await?;
+        link.opened_logs.forget(&question);
         if answer.error_code != 0 {
             // The error concerns the whole request, and StopReplica would get the same one.
             return Ok(vec![answer.error_code]);
@@ -57,7 +61,7 @@ pub(super) async fn delete(from: NodeId, link: &mut Link, request: &StopReplicaR
         return Ok(Vec::new());
     }
     let request = StopReplicaRequest { stamp: request.stamp, topics: confirmed };
-    let version = propagate::StopReplicaRequest::VERSION;
+    let version = link.control_versions(own).await?.stop_replica;
     let answer = link.ask(&stop_replica(&request), version, own).await?;
     Ok(std::iter::once(answer.error_code).chain(answer.partition_errors.iter().map(|it| it.error_code)).collect())
 }

@@ -14,7 +14,7 @@ use metadata_core::id::NodeId;
 use metadata_core::image::Endpoint;
 use tokio::time::timeout;
 
-use super::ask::ask_broker;
+use super::ask::{BrokerConnection, ask_broker};
 use super::link::Link;
 use super::security::ChannelSecurity;
 use super::settings::BrokerSettings;
@@ -25,7 +25,7 @@ use crate::error::KafkaError;
 /// `ConfigResource.Type.BROKER`.
 const BROKER: i8 = 4;
 
-/// Every broker from 3.5 on supports this version.
+/// Every broker from 1.1 on supports this version.
 const VERSION: i16 = 1;
 
 /// A preview does not wait any longer.
@@ -83,7 +83,12 @@ pub(super) async fn settings_of(
     own: NodeId,
     id: NodeId,
 ) -> Result<Result<BrokerSettings, String>, Trouble> {
-    Ok(described(&link.ask(&request(id), VERSION, own).await?.results))
+    let release = Some(link.read_release(own).await?);
+    let described = described(&link.ask(&request(id), VERSION, own).await?.results);
+    Ok(described.map(|mut settings| {
+        settings.release = release;
+        settings
+    }))
 }
 
 /// The effective value of one setting; `None` if the broker does not return it.
@@ -144,21 +149,13 @@ pub async fn describe_broker_at(
     id: NodeId,
     security: &ChannelSecurity,
 ) -> Result<Result<BrokerSettings, String>, String> {
-    Ok(described(&asked(endpoint, security, &request(id)).await?))
+    in_time(async { BrokerConnection::open(endpoint, security, NodeId::NONE).await?.read_settings(id).await }).await
 }
 
-/// The response to a request.
-///
-/// # Errors
-/// The broker can't be reached, or takes too long.
-async fn asked(
-    endpoint: &Endpoint,
-    security: &ChannelSecurity,
-    request: &DescribeConfigsRequest,
-) -> Result<Vec<DescribeConfigsResult>, String> {
-    let asked = ask_broker(endpoint, security, NodeId::NONE, request, VERSION);
+/// Applies the time limit of a preview.
+async fn in_time<T>(asking: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     let late = |_| format!("it did not respond within {} s", ASKED_WITHIN.as_secs());
-    Ok(timeout(ASKED_WITHIN, asked).await.map_err(late)??.results)
+    timeout(ASKED_WITHIN, asking).await.map_err(late)?
 }
 
 /// The settings with which a running broker was started, whatever has replaced them since. The value is `None` if the
@@ -171,7 +168,7 @@ pub async fn started_with(
     id: NodeId,
     security: &ChannelSecurity,
 ) -> Result<BTreeMap<String, Option<String>>, String> {
-    let results = asked(endpoint, security, &request(id)).await?;
+    let results = in_time(ask_broker(endpoint, security, NodeId::NONE, &request(id), VERSION)).await?.results;
     described(&results).map_err(|objection| objection.to_string())?;
     let configs = results.into_iter().flat_map(|result| result.configs);
     let synonyms = configs.flat_map(|config| config.synonyms);

@@ -1,6 +1,7 @@
 //! UpdateMetadata is the same for all brokers except for eight bytes, their epoch, and has 50 MB for a million
 //! partitions. So it is encoded once, and kept until it was sent to all of them.
 
+use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use bytes::{Bytes, BytesMut};
@@ -13,14 +14,17 @@ use tokio::sync::OnceCell;
 
 use super::requests::{broker_epoch, update_metadata};
 
-/// Where `BrokerEpoch` begins in this version of the request, and where it ends (exclusive).
-const EPOCH: (usize, usize) = (9, 17);
+/// Where `BrokerEpoch` is in the body. Only the newest version has `IsKRaftController` before it.
+fn epoch_range(version: i16) -> Range<usize> {
+    if version == UpdateMetadataRequest::VERSION { 9..17 } else { 8..16 }
+}
 
 /// A request for all brokers of one kind, and its bytes once they are needed.
 #[derive(Debug)]
 pub(super) struct Encoded {
     request: UpdateMetadataRequest,
-    bytes: OnceCell<Bytes>,
+    /// In the version before Kafka 3.4, and in the newest.
+    bytes: [OnceCell<Bytes>; 2],
 }
 
 impl Encoded {
@@ -38,22 +42,22 @@ impl Encoded {
     }
 
     /// The body for the broker with this stamp, in three parts.
-    pub(super) async fn body_for(self: &Arc<Self>, stamp: Stamp) -> Result<[Bytes; 3], String> {
+    pub(super) async fn body_for(self: &Arc<Self>, stamp: Stamp, version: i16) -> Result<[Bytes; 3], String> {
         let encode = async || {
             let this = Arc::clone(self);
             // Encoding it here would delay responses to brokers and operators.
-            let encoding = tokio::task::spawn_blocking(move || this.encode());
+            let encoding = tokio::task::spawn_blocking(move || this.encode(version));
             encoding.await.map_err(|error| error.to_string())?
         };
-        let bytes = self.bytes.get_or_try_init(encode).await?;
-        let (start, end) = EPOCH;
+        let bytes = self.bytes[usize::from(version == UpdateMetadataRequest::VERSION)].get_or_try_init(encode).await?;
+        let Range { start, end } = epoch_range(version);
         let epoch = Bytes::copy_from_slice(&broker_epoch(stamp).to_be_bytes());
         Ok([bytes.slice(..start), epoch, bytes.slice(end..)])
     }
 
-    fn encode(&self) -> Result<Bytes, String> {
+    fn encode(&self, version: i16) -> Result<Bytes, String> {
         let mut bytes = BytesMut::new();
-        let encoded = update_metadata(&self.request).encode(&mut bytes, UpdateMetadataRequest::VERSION);
+        let encoded = update_metadata(&self.request).encode(&mut bytes, version);
         encoded.map_err(|error| error.to_string())?;
         Ok(bytes.freeze())
     }
@@ -78,7 +82,7 @@ impl Encodings {
         all.retain(|encoded| encoded.strong_count() > 0);
         let known = all.iter().filter_map(Weak::upgrade).find(|encoded| encoded.is_of(&request));
         known.unwrap_or_else(|| {
-            let encoded = Arc::new(Encoded { request, bytes: OnceCell::new() });
+            let encoded = Arc::new(Encoded { request, bytes: Default::default() });
             all.push(Arc::downgrade(&encoded));
             encoded
         })
@@ -138,7 +142,7 @@ mod tests {
         let (encodings, topics, live) = (Encodings::default(), Topics::from([]), Arc::from([]));
         let mut bodies = Vec::new();
         let mut kept = Vec::new();
-        for epoch in [50, 60] {
+        for (epoch, version) in [(50, 8), (60, 8), (70, 7)] {
             let request = request(&topics, &live, epoch);
             let Message::UpdateMetadata(stamp, encoded) =
                 encodings.message(BrokerRequest::UpdateMetadata(request.clone()))
@@ -146,8 +150,8 @@ mod tests {
                 panic!("it is one")
             };
             let mut whole = BytesMut::new();
-            update_metadata(&request).encode(&mut whole, UpdateMetadataRequest::VERSION).unwrap();
-            let body = encoded.body_for(stamp).await.unwrap();
+            update_metadata(&request).encode(&mut whole, version).unwrap();
+            let body = encoded.body_for(stamp, version).await.unwrap();
             assert_eq!(body.concat(), whole, "as if it were encoded for this broker alone");
             bodies.push(body);
             kept.push(encoded);

@@ -4,6 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use kafka_config::BrokerRelease;
 use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable as _, HeaderVersion, Request};
 use metadata_core::id::NodeId;
@@ -11,6 +12,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout};
 
+use super::open_logs::OpenedLogs;
 use super::trouble::Trouble;
 use crate::convert::text;
 use crate::wire::{Stream, decode_response, framed};
@@ -39,6 +41,9 @@ pub(super) struct Link {
     pub(super) patience: Duration,
     /// The limit for responses that have an entry for each partition.
     pub(super) partitions_bytes_max: usize,
+    /// The broker's release, once it was asked. A connection can't outlive the broker's process.
+    pub(super) release: Option<BrokerRelease>,
+    pub(super) opened_logs: OpenedLogs,
 }
 
 impl Link {
@@ -49,6 +54,8 @@ impl Link {
             good_until: None,
             patience: ANSWERED_WITHIN,
             partitions_bytes_max: PARTITIONS_BYTES_MAX,
+            release: None,
+            opened_logs: OpenedLogs::default(),
         }
     }
 

@@ -19,13 +19,14 @@ mod delivery;
 mod describe;
 mod encoded;
 mod end_offsets;
-mod followers;
 #[cfg(feature = "fuzzing")]
 pub(crate) mod fuzzing;
 mod link;
 mod offline_replicas;
+mod open_logs;
 mod probe;
 mod queue;
+mod release;
 mod requests;
 pub(crate) mod sasl;
 mod security;
@@ -40,6 +41,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 use broker_registry::ProbeResult;
+use kafka_config::OldestRelease;
 use metadata_core::brokers::AssignedTopics;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Offset};
@@ -50,17 +52,17 @@ use tokio::task::AbortHandle;
 
 pub use self::answers::{ListenerAnswer, try_listener};
 pub use self::ask::{BrokerConnection, ask_broker};
-use self::connection::{Turns, deliver};
+use self::connection::{Route, Turns, deliver};
 pub use self::delivery::{Deliveries, Delivery, Unanswered};
 pub(crate) use self::describe::verify_broker_id;
 pub use self::describe::{describe_broker, describe_broker_at, started_with};
 use self::encoded::Encodings;
 pub use self::end_offsets::{PartitionName, read_end_offsets};
-pub use self::followers::{Followable, ask_if_followable};
 pub use self::offline_replicas::OfflineReplicas;
 use self::probe::Probes;
 pub use self::probe::SettingsRules;
 use self::queue::Queue;
+pub use self::release::ask_for_release;
 pub(crate) use self::sasl::owner_of_token;
 pub use self::sasl::{OAUTHBEARER, OAuthLogin, SaslCredentials, SaslMechanism, TokenProvider, TokenSource};
 pub use self::security::{BrokerFiles, ChannelSecurity, IdentityFiles};
@@ -69,8 +71,11 @@ use self::trouble::Troubles;
 pub use self::trouble::pause_after_refusals;
 pub(crate) use self::trouble::{Pauses, Trouble};
 
-/// The newest version of InitProducerId that Kafka 3.5 supports.
+/// The newest version of InitProducerId that Kafka 2.8 supports.
 pub(crate) const INIT_PRODUCER_ID_VERSION: i16 = 4;
+
+/// Has the controller and topic ids. Every broker from 2.8 on supports it.
+pub(crate) const METADATA_VERSION: i16 = 11;
 
 /// The most requests that wait for one broker; an empty queue accepts any number. While a broker is busy with them,
 /// changes accumulate.
@@ -82,6 +87,7 @@ pub struct TcpBrokerChannel {
     brokers: Arc<Mutex<BTreeMap<NodeId, Open>>>,
     security: Arc<ChannelSecurity>,
     metadata_version: Option<MetadataVersion>,
+    oldest_release: OldestRelease,
     assigned: topic_ids::Source,
     troubles: Arc<Troubles>,
     probes: Probes,
@@ -115,6 +121,12 @@ impl TcpBrokerChannel {
         Self { metadata_version: Some(metadata_version), ..self }
     }
 
+    /// The same, for brokers from this release on. Older ones get no requests, and fail a probe.
+    #[must_use]
+    pub fn with_oldest_release(self, oldest_release: OldestRelease) -> Self {
+        Self { oldest_release, ..self }
+    }
+
     /// Shows what brokers have accepted. It stays up to date.
     pub fn deliveries(&self) -> Deliveries {
         Deliveries { brokers: Arc::downgrade(&self.brokers), troubles: Some(self.troubles()) }
@@ -135,8 +147,7 @@ impl TcpBrokerChannel {
 #[async_trait]
 impl BrokerChannel for TcpBrokerChannel {
     async fn probe(&self, receivers: &[Receiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
-        let ids = topic_ids::TopicIds::of(&self.assigned);
-        self.probes.run(receivers, own, (&self.security, self.metadata_version, &ids), &self.troubles).await
+        self.run_probes(receivers, own).await
     }
 
     fn expire_probes(&self) {
@@ -150,7 +161,8 @@ impl BrokerChannel for TcpBrokerChannel {
     async fn open(&self, receiver: &Receiver, taken: Option<Offset>) -> Result<()> {
         let queue = Arc::new(Queue::new(QUEUE_MAX, taken));
         let (security, troubles) = (Arc::clone(&self.security), Arc::clone(&self.troubles));
-        let delivering = deliver(receiver.clone(), Arc::clone(&queue), security, troubles, Arc::clone(&self.turns));
+        let route = Route { receiver: receiver.clone(), security, oldest_release: self.oldest_release.clone() };
+        let delivering = deliver(route, Arc::clone(&queue), troubles, Arc::clone(&self.turns));
         let delivering = tokio::spawn(delivering).abort_handle();
         self.brokers().insert(receiver.id, Open { queue, delivering });
         Ok(())

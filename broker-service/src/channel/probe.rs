@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use broker_registry::ProbeResult;
+use kafka_config::{BrokerRelease, OldestRelease};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{InitProducerIdRequest, StopReplicaRequest};
 use metadata_core::id::{IncarnationId, NodeId};
@@ -17,13 +18,13 @@ use super::INIT_PRODUCER_ID_VERSION;
 use super::TcpBrokerChannel;
 use super::connection::{connect, stop_nothing};
 use super::describe::settings_of;
-use super::followers::can_follow;
 use super::keys::AUTHORIZER;
 use super::link::Link;
+use super::release::check_release;
 use super::security::ChannelSecurity;
 use super::settings::BrokerSettings;
 use super::topic_ids::TopicIds;
-use super::trouble::{Pauses, Trouble, Troubles};
+use super::trouble::{Pauses, Trouble};
 
 /// In a probe, a broker responds to each request within this time.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
@@ -52,34 +53,19 @@ impl TcpBrokerChannel {
         self.probes.rules = Some(rules);
         self
     }
-}
-
-#[derive(Debug)]
-struct Probed {
-    incarnation_id: IncarnationId,
-    result: ProbeResult,
-    pauses: Pauses,
-    /// When to ask again. After each refusal the wait is longer, so that no account gets locked.
-    due: Instant,
-}
-
-impl Probes {
-    fn known(&self) -> MutexGuard<'_, BTreeMap<NodeId, Probed>> {
-        self.tried.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 
     /// Probes all brokers that are due, in parallel. Returns the last result for each of `receivers`.
-    pub(super) async fn run(
-        &self,
-        receivers: &[Receiver],
-        own: NodeId,
-        (security, metadata, ids): (&Arc<ChannelSecurity>, Option<MetadataVersion>, &Arc<TopicIds>),
-        troubles: &Troubles,
-    ) -> BTreeMap<NodeId, ProbeResult> {
+    pub(super) async fn run_probes(&self, receivers: &[Receiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
+        let (probes, ids) = (&self.probes, TopicIds::of(&self.assigned));
         let mut asking = JoinSet::new();
-        for receiver in receivers.iter().filter(|receiver| self.is_due(receiver)).cloned() {
-            let with =
-                With { security: Arc::clone(security), metadata, ids: Arc::clone(ids), rules: self.rules.clone() };
+        for receiver in receivers.iter().filter(|receiver| probes.is_due(receiver)).cloned() {
+            let with = With {
+                security: Arc::clone(&self.security),
+                metadata: self.metadata_version,
+                oldest_release: self.oldest_release.clone(),
+                ids: Arc::clone(&ids),
+                rules: probes.rules.clone(),
+            };
             asking.spawn(async move {
                 let outcome = match reach(&receiver, &with.security, own).await {
                     Ok(mut link) => Outcome::Asked(ask(&mut link, &receiver, &with, own).await.map(|()| link)),
@@ -98,11 +84,26 @@ impl Probes {
             *outcome = Outcome::Asked(Err(trouble));
         }
         for (receiver, outcome) in &outcomes {
-            troubles.note(receiver.id, outcome.trouble().map_or(Ok(()), Err));
-            self.note(receiver, outcome);
+            self.troubles.note(receiver.id, outcome.trouble().map_or(Ok(()), Err));
+            probes.note(receiver, outcome);
         }
-        let known = self.known();
+        let known = probes.known();
         receivers.iter().filter_map(|it| Some((it.id, known.get(&it.id)?.result.clone()))).collect()
+    }
+}
+
+#[derive(Debug)]
+struct Probed {
+    incarnation_id: IncarnationId,
+    result: ProbeResult,
+    pauses: Pauses,
+    /// When to ask again. After each refusal the wait is longer, so that no account gets locked.
+    due: Instant,
+}
+
+impl Probes {
+    fn known(&self) -> MutexGuard<'_, BTreeMap<NodeId, Probed>> {
+        self.tried.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes the brokers due that have passed. Those that have refused the controller keep their pause.
@@ -157,6 +158,7 @@ impl Outcome {
 struct With {
     security: Arc<ChannelSecurity>,
     metadata: Option<MetadataVersion>,
+    oldest_release: OldestRelease,
     ids: Arc<TopicIds>,
     rules: Option<Arc<dyn SettingsRules>>,
 }
@@ -165,7 +167,10 @@ struct With {
 async fn reach(receiver: &Receiver, security: &ChannelSecurity, own: NodeId) -> Result<Link, Trouble> {
     let mut link = connect(receiver, security, own).await?;
     link.patience = ANSWERED_WITHIN;
-    stop_nothing(&mut link, StopReplicaRequest::default().with_broker_epoch(0), own).await?;
+    // An older one would close the connection, and seem to be down.
+    if link.read_release(own).await? >= BrokerRelease::OLDEST_SUPPORTED {
+        stop_nothing(&mut link, StopReplicaRequest::default().with_broker_epoch(0), own).await?;
+    }
     Ok(link)
 }
 
@@ -173,14 +178,16 @@ async fn reach(receiver: &Receiver, security: &ChannelSecurity, own: NodeId) -> 
 async fn ask(
     link: &mut Link,
     receiver: &Receiver,
-    With { metadata, ids, rules, .. }: &With,
+    With { metadata, oldest_release, ids, rules, .. }: &With,
     own: NodeId,
 ) -> Result<(), Trouble> {
+    let release = link.read_release(own).await?;
+    check_release(release, oldest_release)?;
     ids.agree(link, own, receiver.id).await?;
     let in_migration_mode = receiver.mode != ControllerMode::ZooKeeper;
     let rules = rules.as_ref().ok_or_else(|| "this controller has no rules for the settings of brokers".to_owned())?;
     let settings = settings_of(link, own, receiver.id).await?;
-    let has_authorizer = settings.as_ref().is_ok_and(|it| it.get(AUTHORIZER).is_some());
+    let needs_right = settings.as_ref().is_ok_and(|it| it.get(AUTHORIZER).is_some() && !it.takes_producer_ids_itself());
     let reasons = rules.find_objections(receiver, settings);
     if !reasons.is_empty() {
         // It has accepted the controller, and may be restarted with other settings at any moment.
@@ -189,12 +196,15 @@ async fn ask(
     if in_migration_mode {
         return Ok(());
     }
-    if has_authorizer {
+    if needs_right {
         may_take_producer_ids(link, own).await?;
     }
-    match metadata {
-        Some(metadata) => can_follow(link, own, *metadata).await,
-        None => Ok(()),
+    match release.highest_metadata_version().zip(*metadata) {
+        Some((highest, metadata)) if metadata > highest => Err(Trouble::Refused(format!(
+            "it runs {release}, from which brokers in KRaft mode can't replicate at metadata version {metadata}: start the \
+             controllers on new directories, with zk2kraft.metadata.version={highest}"
+        ))),
+        _ => Ok(()),
     }
 }
 
@@ -229,11 +239,13 @@ mod tests {
 
     use super::*;
     use crate::channel::keys::PROTOCOL_VERSION;
+    use crate::channel::release::tests::api_versions_of;
     use crate::convert::text;
 
     /// A broker that accepts StopReplica, refuses InitProducerId, and responds to DescribeConfigs like this.
     async fn broker(described: DescribeConfigsResult) -> Receiver {
         const STOP_REPLICA: i16 = 5;
+        const API_VERSIONS: i16 = 18;
         const INIT_PRODUCER_ID: i16 = 22;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -252,6 +264,8 @@ mod tests {
                     let refusal = InitProducerIdResponse::default()
                         .with_error_code(ResponseError::ClusterAuthorizationFailed.code());
                     refusal.encode(&mut body, header.request_api_version).unwrap();
+                } else if key == API_VERSIONS {
+                    api_versions_of(BrokerRelease::V3_7).encode(&mut body, 0).unwrap();
                 } else {
                     let answer = DescribeConfigsResponse::default().with_results(vec![described.clone()]);
                     answer.encode(&mut body, header.request_api_version).unwrap();
@@ -276,6 +290,23 @@ mod tests {
         assert!(matches!(results[&NodeId(1)], ProbeResult::Unreachable(_)), "{results:?}");
     }
 
+    #[tokio::test]
+    async fn a_broker_passes_only_at_a_metadata_version_at_which_others_can_replicate_from_it() {
+        for (version, passes) in [("3.8-IV0", true), ("3.9-IV0", false)] {
+            let channel = TcpBrokerChannel::new(ChannelSecurity::default()).at(version.parse().unwrap());
+            let channel = channel.with_settings_rules(Arc::new(OnlyVersion("3.7")));
+            let result = &channel.probe(&[broker(with("3.7")).await], NodeId(3000)).await[&NodeId(1)];
+            let names_fitting = matches!(result, ProbeResult::Failed(why) if why.ends_with("metadata.version=3.8-IV0"));
+            assert_eq!((*result == ProbeResult::Passed, names_fitting), (passes, !passes), "{result:?}");
+        }
+    }
+
+    /// The settings of a broker with this protocol.
+    fn with(version: &str) -> DescribeConfigsResult {
+        let setting = DescribeConfigsResourceResult::default().with_name(text(PROTOCOL_VERSION));
+        DescribeConfigsResult::default().with_configs(vec![setting.with_value(Some(text(version)))])
+    }
+
     #[derive(Debug)]
     struct OnlyVersion(&'static str);
 
@@ -289,10 +320,6 @@ mod tests {
 
     #[tokio::test]
     async fn a_broker_passes_only_if_there_are_rules_and_they_have_nothing_against_it() {
-        let with = |version: &str| {
-            let setting = DescribeConfigsResourceResult::default().with_name(text(PROTOCOL_VERSION));
-            DescribeConfigsResult::default().with_configs(vec![setting.with_value(Some(text(version)))])
-        };
         let mut guarded = with("3.9-IV0");
         guarded
             .configs

@@ -3,20 +3,22 @@
 
 use std::collections::BTreeMap;
 
-use kafka_config::SecurityProtocol;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES};
 use kafka_config::cluster_settings::ClusterSettings;
+use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
 
 use self::keys::{
     ADVERTISED_LISTENERS, AUTHORIZER, BETWEEN_BROKERS, CLIENT_AUTH, CONTROL_PLANE, KERBEROS_RULES, KERBEROS_SERVICE,
-    LISTENERS, MECHANISM, MECHANISMS, MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_BETWEEN_BROKERS,
-    PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
+    LISTENERS, MECHANISM, MECHANISMS, MESSAGE_FORMAT, MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES,
+    PROTOCOL_BETWEEN_BROKERS, PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
 };
 
 /// The keys that [`BrokerSettings`] keeps.
 pub mod keys {
     /// The protocol between brokers.
     pub const PROTOCOL_VERSION: &str = "inter.broker.protocol.version";
+    /// The default for the format of topics' messages.
+    pub const MESSAGE_FORMAT: &str = "log.message.format.version";
     /// A listener only for the controller's requests.
     pub const CONTROL_PLANE: &str = "control.plane.listener.name";
     /// The listener between brokers.
@@ -56,7 +58,8 @@ pub mod keys {
 }
 
 /// The settings that decide whether a broker can be taken over, and later restarted.
-const LOOKED_AT: [&str; 20] = [
+const LOOKED_AT: [&str; 21] = [
+    MESSAGE_FORMAT,
     ADVERTISED_LISTENERS,
     LISTENERS,
     PROTOCOL_VERSION,
@@ -80,8 +83,11 @@ const LOOKED_AT: [&str; 20] = [
 ];
 
 /// The authorizers whose entries a controller can apply: Kafka's own.
-pub const KNOWN_AUTHORIZERS: [&str; 2] =
-    ["org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer"];
+pub const KNOWN_AUTHORIZERS: [&str; 3] = [
+    "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "kafka.security.authorizer.AclAuthorizer",
+    "kafka.security.auth.SimpleAclAuthorizer",
+];
 
 const DEFAULT_BUILDER: &str = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
 
@@ -93,6 +99,8 @@ pub struct BrokerSettings {
     pub cluster: ClusterSettings,
     /// The limits for single addresses in the broker's file. Dynamic ones reach the controllers through the log.
     pub static_address_limits: AddressLimits,
+    /// The broker's release; `None` if the settings are from a file.
+    pub release: Option<BrokerRelease>,
 }
 
 impl BrokerSettings {
@@ -108,14 +116,30 @@ impl BrokerSettings {
         };
         let given: Vec<_> = all.into_iter().map(|(key, value)| (key, value.trim())).collect();
         let kept = given.iter().copied().filter(|(key, value)| matters(key) && !value.is_empty());
-        let effective: BTreeMap<_, _> = kept.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let mut effective: BTreeMap<_, _> = kept.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        // Kafka 2 binds this host unless it has listeners.
+        let value_of = |name: &str| given.iter().find(|(key, value)| *key == name && !value.is_empty()).map(|it| it.1);
+        if let Some(host) = value_of("host.name") {
+            let port = value_of("port").unwrap_or("9092");
+            effective.entry(LISTENERS.to_owned()).or_insert_with(|| format!("PLAINTEXT://{host}:{port}"));
+        }
         let static_address_limits = AddressLimits::read("", |key| effective.get(key).map(String::as_str));
-        Self { effective, cluster: ClusterSettings::of_file(given), static_address_limits }
+        Self { effective, cluster: ClusterSettings::of_file(given), static_address_limits, release: None }
     }
 
     /// The value of one of the [`keys`]; `None` if it is absent or empty.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.effective.get(key).map(String::as_str)
+    }
+
+    /// `inter.broker.protocol.version`; `None` if a file lacks it, or the broker runs Kafka 4.
+    pub fn protocol(&self) -> Option<ProtocolVersion> {
+        ProtocolVersion::parse(self.get(PROTOCOL_VERSION)?)
+    }
+
+    /// Whether it takes producer ids from ZooKeeper, and never asks a controller for them.
+    pub fn takes_producer_ids_itself(&self) -> bool {
+        self.protocol().is_some_and(ProtocolVersion::is_before_3_0)
     }
 
     /// The listener that brokers use among themselves, in upper case.

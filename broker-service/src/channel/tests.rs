@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use kafka_config::BrokerRelease;
 use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use kafka_protocol::messages::leader_and_isr_response::{LeaderAndIsrPartitionError, LeaderAndIsrTopicError};
@@ -56,13 +57,35 @@ fn with_migration_settings(port: u16) -> Receiver {
     Receiver { mode: ControllerMode::KRaft, ..receiver(port) }
 }
 
-/// Reads the header of a request, and its body. `None` at the end of the connection.
+/// Reads the header of a request, and its body, as Kafka 3.9. `None` at the end of the connection.
 async fn read_request(stream: &mut TcpStream) -> Option<(RequestHeader, Bytes)> {
-    let length = stream.read_i32().await.ok()?;
-    let mut bytes = vec![0; usize::try_from(length).unwrap()];
-    stream.read_exact(&mut bytes).await.ok()?;
-    let mut bytes = Bytes::from(bytes);
-    Some((RequestHeader::decode(&mut bytes, 2).unwrap(), bytes))
+    read_request_as(BrokerRelease::V3_9, stream).await
+}
+
+/// ApiVersions is answered on the way.
+async fn read_request_as(release: BrokerRelease, stream: &mut TcpStream) -> Option<(RequestHeader, Bytes)> {
+    loop {
+        let length = stream.read_i32().await.ok()?;
+        let mut bytes = vec![0; usize::try_from(length).unwrap()];
+        stream.read_exact(&mut bytes).await.ok()?;
+        if !answer_if_for_versions(release, stream, &bytes).await {
+            let mut bytes = Bytes::from(bytes);
+            return Some((RequestHeader::decode(&mut bytes, 2).unwrap(), bytes));
+        }
+    }
+}
+
+/// Returns whether the request is ApiVersions.
+async fn answer_if_for_versions(release: BrokerRelease, stream: &mut TcpStream, mut request: &[u8]) -> bool {
+    let is_meant = request.starts_with(&(ApiKey::ApiVersions as i16).to_be_bytes());
+    if is_meant {
+        let mut frame = BytesMut::new();
+        frame.put_i32(RequestHeader::decode(&mut request, 1).unwrap().correlation_id);
+        super::release::tests::api_versions_of(release).encode(&mut frame, 0).unwrap();
+        stream.write_i32(frame.len().try_into().unwrap()).await.unwrap();
+        stream.write_all(&frame).await.unwrap();
+    }
+    is_meant
 }
 
 /// Reads a request: its correlation id, and the epoch that identifies it. `None` at the end of the connection.
@@ -108,6 +131,41 @@ async fn requests_come_in_order_one_at_a_time_and_errors_stop_nothing() {
         let early = tokio::time::timeout(Duration::from_millis(50), stream.read_u8()).await;
         assert!(early.is_err(), "the next one comes once this one is answered");
         answer(&mut stream, id, if epoch == 2 { 77 } else { 0 }).await;
+    }
+}
+
+#[tokio::test]
+async fn an_old_broker_gets_its_own_version_and_opens_each_log_once_before_it() {
+    use kafka_protocol::messages::leader_and_isr_request::{LeaderAndIsrPartitionState, LeaderAndIsrTopicState};
+    for (release, version, leaders) in [
+        (BrokerRelease::V2_8, 5, &[-1, 1, 1][..]),
+        (BrokerRelease::V3_1, 5, &[1, 1]),
+        (BrokerRelease::V3_3, 6, &[1, 1]),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let sending = async {
+            let mut link = link::Link::new(Box::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap()));
+            let partition = LeaderAndIsrPartitionState::default().with_leader(1.into()).with_leader_recovery_state(1);
+            let topic = LeaderAndIsrTopicState::default()
+                .with_topic_id(uuid::Uuid::max())
+                .with_partition_states(vec![partition]);
+            for _ in 0..2 {
+                let mut request = LeaderAndIsrRequest::default().with_topic_states(vec![topic.clone()]);
+                open_logs::send_leader_and_isr(&mut link, NodeId(1), &mut request).await.unwrap();
+            }
+        };
+        let answering = async {
+            let ((mut stream, _), mut seen) = (listener.accept().await.unwrap(), Vec::new());
+            while let Some((header, mut bytes)) = read_request_as(release, &mut stream).await {
+                assert_eq!(header.request_api_version, version, "{release}");
+                let topic = LeaderAndIsrRequest::decode(&mut bytes, version).unwrap().topic_states.remove(0);
+                assert_eq!(topic.topic_id.is_nil(), topic.partition_states[0].leader.0 < 0, "{release}");
+                seen.push(topic.partition_states[0].leader.0);
+                respond(&mut stream, header.correlation_id, &LeaderAndIsrResponse::default(), version).await;
+            }
+            seen
+        };
+        assert_eq!(tokio::join!(sending, answering).1, leaders, "{release}");
     }
 }
 
@@ -253,7 +311,9 @@ async fn answers(code: i16) -> (u16, Arc<std::sync::atomic::AtomicUsize>) {
             while let Ok(length) = stream.read_i32().await {
                 let mut bytes = vec![0; usize::try_from(length).unwrap()];
                 stream.read_exact(&mut bytes).await.unwrap();
-                if answer_if_for_settings(&mut stream, &bytes).await {
+                if answer_if_for_versions(BrokerRelease::V3_9, &mut stream, &bytes).await
+                    || answer_if_for_settings(&mut stream, &bytes).await
+                {
                     continue;
                 }
                 let header = RequestHeader::decode(&mut Bytes::from(bytes), 2).unwrap();
@@ -360,7 +420,9 @@ impl Disks {
         while let Ok(length) = stream.read_i32().await {
             let mut bytes = vec![0; usize::try_from(length).unwrap()];
             stream.read_exact(&mut bytes).await.unwrap();
-            if answer_if_for_settings(&mut stream, &bytes).await {
+            if answer_if_for_versions(BrokerRelease::V3_9, &mut stream, &bytes).await
+                || answer_if_for_settings(&mut stream, &bytes).await
+            {
                 continue;
             }
             let mut bytes = Bytes::from(bytes);
@@ -369,7 +431,7 @@ impl Disks {
             ResponseHeader::default().with_correlation_id(header.correlation_id).encode(&mut body, 1).unwrap();
             match header.request_api_key {
                 1 => self.fetch(&FetchRequest::decode(&mut bytes, 13).unwrap()).encode(&mut body, 13).unwrap(),
-                3 => self.metadata().encode(&mut body, 12).unwrap(),
+                3 => self.metadata().encode(&mut body, METADATA_VERSION).unwrap(),
                 4 => self.lead(&LeaderAndIsrRequest::decode(&mut bytes, 7).unwrap()).encode(&mut body, 7).unwrap(),
                 5 => self.stop(&StopReplicaRequest::decode(&mut bytes, 4).unwrap()).encode(&mut body, 4).unwrap(),
                 6 => UpdateMetadataResponse::default().encode(&mut body, 8).unwrap(),

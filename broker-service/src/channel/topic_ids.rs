@@ -7,7 +7,7 @@
 //!
 //! The check is a Fetch as a follower that has no replica anywhere: it needs no permission except ClusterAction, which
 //! a controller must have, and reads nothing. A broker compares the ids before it looks up the replica that fetches
-//! (`ReplicaManager.readFromLog` of Kafka 3.5 to 3.9).
+//! (`ReplicaManager.readFromLog` of Kafka 3.1 to 3.9).
 //!
 //! | the response | what it means |
 //! | --- | --- |
@@ -20,11 +20,15 @@
 //!
 //! A Fetch has only ids, and the broker looks up their names itself. So it passes if the znodes of two topics have each
 //! other's ids. That shows in a Metadata response, which has both, for the topics that the controller may describe.
+//!
+//! Before Kafka 3.1 a Fetch has no ids, and only LeaderAndIsr compares them, which no broker may get before the claim. So their disks
+//! are compared by the proof, which gives the role back if they differ ([`of_other_topics`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use kafka_config::BrokerRelease;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{FetchRequest, FetchResponse, LeaderAndIsrResponse, MetadataRequest, MetadataResponse};
@@ -33,6 +37,7 @@ use metadata_core::id::{NodeId, PartitionId, TopicId};
 use migration::propagate::LeaderAndIsrRequest;
 use tokio::sync::OnceCell;
 
+use super::METADATA_VERSION;
 use super::link::Link;
 use super::trouble::Trouble;
 use crate::convert::{broker, from_kafka, to_kafka, topic_name};
@@ -40,9 +45,6 @@ use crate::error::KafkaError;
 
 /// The first version with topic ids. Every broker from 3.1 on supports it.
 const FETCH_VERSION: i16 = 13;
-
-/// Has topic ids. Every broker from 3.1 on supports it.
-const METADATA_VERSION: i16 = 12;
 
 /// The response has about 70 bytes for each.
 const PARTITIONS_PER_REQUEST: usize = 5_000;
@@ -76,6 +78,9 @@ impl TopicIds {
         let Some(source) = &self.source.0 else { return Ok(()) };
         let read = self.topics.get_or_try_init(|| source.assigned_topics());
         let topics = read.await.map_err(|error| format!("the ids of its topics can't be read: {error}"))?;
+        if link.read_release(own).await? < BrokerRelease::V3_1 {
+            return Ok(());
+        }
         let mut others = others_at(link, topics, own, with).await?;
         if !others.at_controller.is_empty() {
             // Most of these topics were created or deleted since they were read. Those that still exist are checked

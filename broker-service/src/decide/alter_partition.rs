@@ -1,12 +1,21 @@
 //! Changes of the ISR that a leader asks for (`ReplicationControlManager.alterPartition`).
+//!
+//! After some refusals a leader asks for nothing more until it gets the partition's state again, and one without migration settings only
+//! takes a state with a new leader epoch. So these refusals raise the epoch (`Partition.handleAlterPartitionError`):
+//!
+//! | refusal | when it happens | who stops asking |
+//! | --- | --- | --- |
+//! | INVALID_UPDATE_VERSION | its last change was written, and the answer was lost | every release |
+//! | INELIGIBLE_REPLICA | a restarted broker fetches before it is unfenced | 2.8 to 3.1, which send version 0 |
 
 use std::collections::BTreeMap;
 
 use metadata_core::id::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
 use metadata_core::image::{LeaderRecoveryState, PartitionRegistration, TopicPartition};
+use metadata_core::record::PartitionChangeRecord;
 
 use super::Decided;
-use super::elections::{ClusterFitness, raises_epoch_for_old_brokers};
+use super::elections::{ClusterFitness, needs_new_epoch, raises_epoch_for_old_brokers};
 use super::partition::{Fitness as _, PartitionChange};
 use crate::error::KafkaError;
 
@@ -29,15 +38,17 @@ pub type Outcome = Result<PartitionRegistration, KafkaError>;
 /// The result for every partition of a request, in its order.
 pub type Outcomes = Vec<(TopicPartition, Outcome)>;
 
-/// Decides about all partitions in a leader's request.
+/// Decides about all partitions in a leader's request, which has this `version`.
 ///
 /// # Errors
-/// STALE_BROKER_EPOCH: the broker is not registered with this epoch.
+/// STALE_BROKER_EPOCH: the broker is not registered with this epoch. NOT_CONTROLLER: it knows a newer state, and would not ask again
+/// if only a partition were refused.
 pub fn alter_partitions(
     fitness: &ClusterFitness<'_>,
     broker: NodeId,
     epoch: BrokerEpoch,
     wanted: &[(TopicPartition, Wanted)],
+    version: i16,
 ) -> Result<Decided<Outcomes>, KafkaError> {
     let image = fitness.image;
     if image.cluster().broker(broker).is_none_or(|registered| registered.epoch != epoch) {
@@ -51,7 +62,17 @@ pub fn alter_partitions(
             image.topics().name(place.topic_id).ok_or(KafkaError::UnknownTopicId)?;
             let known = image.topics().partition(place.topic_id, place.partition).map(AsRef::as_ref);
             let now = changed.get(place).or(known).ok_or(KafkaError::UnknownTopicOrPartition)?;
-            check(fitness, broker, now, wanted)?;
+            if let Err(error) = check(fitness, broker, now, wanted) {
+                let stops_asking =
+                    error == KafkaError::InvalidUpdateVersion || error == KafkaError::IneligibleReplica && version == 0;
+                if !(stops_asking && needs_new_epoch(image, now)) {
+                    return Err(error);
+                }
+                let (topic_id, partition_id) = (place.topic_id, place.partition);
+                let record = PartitionChangeRecord { topic_id, partition_id, leader: broker, ..Default::default() };
+                let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
+                return Ok((then, Some((record, Some(KafkaError::FencedLeaderEpoch)))));
+            }
             let fitness = fitness.of_partition(now);
             let mut change = PartitionChange::of(*place, now, &fitness);
             change.isr = wanted.isr.iter().map(|(id, _)| *id).collect();
@@ -59,19 +80,32 @@ pub fn alter_partitions(
             change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
             let Some(record) = change.build() else { return Ok((now.clone(), None)) };
             let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
-            Ok((then, Some((record, now.leader))))
+            // A reassignment has finished and removed the leader.
+            let error = (then.leader != now.leader).then_some(KafkaError::NewLeaderElected);
+            Ok((then, Some((record, error))))
         })();
         let outcome = outcome.and_then(|(then, record)| {
-            let Some((record, leader)) = record else { return Ok(then) };
+            let Some((record, error)) = record else { return Ok(then) };
             decided.records.push(record.into());
-            let elected = then.leader != leader;
             changed.insert(*place, then.clone());
-            // A reassignment has finished and removed the leader. The change is written all the same.
-            if elected { Err(KafkaError::NewLeaderElected) } else { Ok(then) }
+            error.map_or(Ok(then), Err)
         });
-        decided.answer.push((*place, outcome));
+        if version == 0 && outcome == Err(KafkaError::NotController) {
+            return Err(KafkaError::NotController);
+        }
+        decided.answer.push((*place, outcome.map_err(|error| in_version(error, version))));
     }
     Ok(decided)
+}
+
+/// The error as a leader that sends this version knows it. Version 2 has added three (KIP-841).
+fn in_version(error: KafkaError, version: i16) -> KafkaError {
+    match error {
+        KafkaError::IneligibleReplica if version < 2 => KafkaError::OperationNotAttempted,
+        KafkaError::NewLeaderElected if version < 2 => KafkaError::FencedLeaderEpoch,
+        KafkaError::UnknownTopicId if version < 2 => KafkaError::UnknownTopicOrPartition,
+        error => error,
+    }
 }
 
 fn check(

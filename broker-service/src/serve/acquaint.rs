@@ -6,8 +6,9 @@
 //! So each of them is made to ask while all brokers still run in ZooKeeper mode.
 //!
 //! Producer ids come first, because that request changes no partition. Only a broker that has shown by it that it
-//! reaches this controller is prompted for an ISR ([`crate::decide::prompt`]), and each run of it only once. Brokers
-//! that the operator has left out are not asked anything.
+//! reaches this controller is prompted for an ISR ([`crate::decide::prompt`]), and each run of it only once. One with
+//! protocol 2.8 never asks for ids, so it is prompted with an empty topic, and no ISR of yours is touched. Brokers that the operator has
+//! left out are not asked anything.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,6 +17,7 @@ use std::time::Duration;
 use broker_registry::watched_czxid;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use kafka_config::ProtocolVersion;
 use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest};
 use metadata_core::id::{BrokerEpoch, NodeId, TopicId};
 use metadata_core::image::{Endpoint, MetadataImage};
@@ -26,8 +28,8 @@ use tokio::time::Instant;
 
 use super::admin::fresh_id;
 use super::{AmongBrokers, CurrentBrokers};
-use crate::channel::INIT_PRODUCER_ID_VERSION;
-use crate::channel::{BrokerConnection, Deliveries};
+use crate::channel::keys::PROTOCOL_VERSION;
+use crate::channel::{BrokerConnection, Deliveries, INIT_PRODUCER_ID_VERSION, METADATA_VERSION};
 use crate::convert::node;
 use crate::decide::elections::ClusterFitness;
 use crate::decide::prompt::{MIN_INSYNC_REPLICAS, delete_proof_topics, prompts};
@@ -52,15 +54,12 @@ const PRODUCER_IDS_AT_ONCE: usize = 100;
 const TOLD_WITHIN: Duration = Duration::from_secs(5);
 const TOLD_LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Contains the controller, and every broker from 3.1 on supports it.
-const METADATA_VERSION: i16 = 12;
-
 /// What one run of a broker has proved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Heard {
     epoch: BrokerEpoch,
     acts: Acts,
-    /// The `min.insync.replicas` that it reports for itself, if it does.
+    /// The `min.insync.replicas` that it reports for itself; `None` if none of its partitions may be used for a prompt.
     min_in_sync: Option<usize>,
     is_prompted: bool,
 }
@@ -258,8 +257,14 @@ impl Acquainting<'_> {
         let no_topics = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
         let answer = connection.ask(&no_topics, METADATA_VERSION).await?;
         let min_in_sync = connection.read_setting(id, MIN_INSYNC_REPLICAS).await?.and_then(|value| value.parse().ok());
-        self.heard
-            .note(id, epoch, |it| (it.acts.names, it.min_in_sync) = (Some(node(answer.controller_id)), min_in_sync));
+        let protocol = connection.read_setting(id, PROTOCOL_VERSION).await?;
+        let has_own_ids =
+            protocol.as_deref().and_then(ProtocolVersion::parse).is_some_and(ProtocolVersion::is_before_3_0);
+        self.heard.note(id, epoch, |it| {
+            it.acts.names = Some(node(answer.controller_id));
+            it.acts.producer_ids |= has_own_ids;
+            it.min_in_sync = min_in_sync.filter(|_| !has_own_ids);
+        });
         let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
         for _ in 0..PRODUCER_IDS_MAX / PRODUCER_IDS_AT_ONCE {
             if self.heard.acts(id, epoch).producer_ids {

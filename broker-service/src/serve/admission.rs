@@ -12,18 +12,25 @@
 //!
 //! Brokers with migration settings ask for the log too, and Kafka's controllers give it to them. They don't use it, and
 //! if they had it, the last case could not be recognized: offsets and epochs of two attempts may be the same.
+//!
+//! Beside brokers before Kafka 3.5, one in KRaft mode must also run with the Java agent (`docs/old-releases.md`), at every start. Without
+//! a registration it stays fenced, so it neither leads a partition nor coordinates a group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use broker_registry::RegistrationRefusal;
+use kafka_config::OldestRelease;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 use tokio::time::{Instant, sleep};
 
 use super::CurrentBrokers;
+
+/// The feature that the Java agent adds to a broker's registration. It is not written into the log.
+pub const AGENT_FEATURE: &str = "zk2kraft.agent";
 
 /// A broker that has not asked for the log for this long is forgotten.
 const APPLICANT_KEPT: Duration = Duration::from_secs(300);
@@ -49,7 +56,10 @@ pub(super) struct Admission {
     uncompared: CurrentBrokers,
     /// The brokers that are known to be in `/brokers/ids`.
     in_zookeeper: CurrentBrokers,
+    oldest_release: OldestRelease,
     applicants: Mutex<BTreeMap<NodeId, Applicant>>,
+    /// When each broker was last refused because it lacks the agent.
+    without_agent: Mutex<BTreeMap<NodeId, Instant>>,
 }
 
 /// Whether the registered run of a broker may have the log. Tools ask without an id.
@@ -85,8 +95,28 @@ fn check_kraft_mode(
 }
 
 impl Admission {
-    pub(super) fn new(uncompared: CurrentBrokers, in_zookeeper: CurrentBrokers) -> Self {
-        Self { uncompared, in_zookeeper, applicants: Mutex::default() }
+    pub(super) fn new(uncompared: CurrentBrokers, in_zookeeper: CurrentBrokers, oldest_release: OldestRelease) -> Self {
+        Self { uncompared, in_zookeeper, oldest_release, applicants: Mutex::default(), without_agent: Mutex::default() }
+    }
+
+    /// The brokers that were refused in the last minutes because they lack the agent.
+    fn without_agent(&self) -> MutexGuard<'_, BTreeMap<NodeId, Instant>> {
+        let mut refused = self.without_agent.lock().unwrap_or_else(PoisonError::into_inner);
+        refused.retain(|_, asked| asked.elapsed() < APPLICANT_KEPT);
+        refused
+    }
+
+    /// Checks whether a broker that asks to be registered in KRaft mode has the agent, if it needs it.
+    ///
+    /// # Errors
+    /// It lacks it.
+    pub(super) fn check_agent(&self, id: NodeId, has_agent: bool) -> Result<(), RegistrationRefusal> {
+        if has_agent || !self.oldest_release.get().needs_agent() {
+            self.without_agent().remove(&id);
+            return Ok(());
+        }
+        self.without_agent().insert(id, Instant::now());
+        Err(RegistrationRefusal::AgentMissing)
     }
 
     /// Whether the process that asks as this broker gets the log. One that has gone back to ZooKeeper mode asks before its
@@ -145,7 +175,9 @@ impl Admission {
     pub(super) fn refusals(&self) -> BTreeMap<NodeId, RegistrationRefusal> {
         let applicants = self.applicants();
         let recent = applicants.iter().filter(|(_, applicant)| applicant.asked.elapsed() < APPLICANT_KEPT);
-        recent.filter_map(|(id, applicant)| Some((*id, applicant.refusal.clone()?))).collect()
+        let mut refusals: BTreeMap<_, _> = recent.filter_map(|(id, it)| Some((*id, it.refusal.clone()?))).collect();
+        refusals.extend(self.without_agent().keys().map(|id| (*id, RegistrationRefusal::AgentMissing)));
+        refusals
     }
 }
 
@@ -198,7 +230,8 @@ mod tests {
 
     #[test]
     fn a_broker_that_has_gone_back_does_not_get_the_log_of_its_run_in_kraft_mode() {
-        let admission = Admission::new(Arc::new(BTreeSet::new), Arc::new(|| [NodeId(7)].into()));
+        let admission =
+            Admission::new(Arc::new(BTreeSet::new), Arc::new(|| [NodeId(7)].into()), OldestRelease::default());
         for (id, expected) in [(7, false), (8, true)] {
             let stopped = image(Migration, [RegisterBrokerRecord { fenced: true, ..broker(id) }.into()]);
             assert_eq!(admission.may_fetch(&stopped, NodeId(id)), expected, "broker {id}");
@@ -234,8 +267,23 @@ mod tests {
     }
 
     #[test]
+    fn beside_old_brokers_one_without_the_agent_is_refused_and_reported_until_it_has_it() {
+        use kafka_config::BrokerRelease::{V3_4, V3_5};
+        let id = NodeId(7);
+        assert_eq!(admission(V3_5.into()).check_agent(id, false), Ok(()));
+        let admission = admission(V3_4.into());
+        assert_eq!(admission.check_agent(id, false), Err(RegistrationRefusal::AgentMissing));
+        assert_eq!(admission.refusals(), [(id, RegistrationRefusal::AgentMissing)].into());
+        assert_eq!((admission.check_agent(id, true), admission.refusals()), (Ok(()), BTreeMap::new()));
+    }
+
+    fn admission(oldest_release: OldestRelease) -> Admission {
+        Admission::new(Arc::new(BTreeSet::new), Arc::new(BTreeSet::new), oldest_release)
+    }
+
+    #[test]
     fn a_foreign_log_is_reported_until_the_broker_comes_without_it() {
-        let (admission, id) = (Admission::new(Arc::new(BTreeSet::new), Arc::new(BTreeSet::new)), NodeId(7));
+        let (admission, id) = (admission(OldestRelease::default()), NodeId(7));
         let image = cluster(Migration, 7, Entry::InZooKeeperMode);
         admission.note_fetch(&image, id, true);
         assert_eq!(admission.refusals(), [(id, LogOfAnotherAttempt)].into());
@@ -248,7 +296,7 @@ mod tests {
         for (has_a_log, expected) in
             [(Some(false), None), (Some(true), Some(LogOfAnotherAttempt)), (None, Some(LogNotAskedFor))]
         {
-            let (admission, id) = (Admission::new(Arc::new(BTreeSet::new), Arc::new(BTreeSet::new)), NodeId(7));
+            let (admission, id) = (admission(OldestRelease::default()), NodeId(7));
             let image = cluster(Migration, 7, Entry::InZooKeeperMode);
             admission.note_fetch(&image, id, false);
             sleep(Duration::from_secs(10)).await;

@@ -21,7 +21,7 @@ use migration::gate::WriteClass;
 use tokio::time::{Instant, timeout};
 
 use self::heartbeats::Heartbeats;
-use super::admission::Admission;
+use super::admission::{AGENT_FEATURE, Admission};
 use crate::convert::{from_kafka, node, topic_name};
 use crate::decide::shut_down::{led_by, shut_down};
 use crate::decide::unregister::unregister;
@@ -71,13 +71,17 @@ impl Lifecycle {
 
     async fn registered(&self, request: &BrokerRegistrationRequest) -> Result<BrokerEpoch, i16> {
         let leader = self.writer.leads().await.map_err(KafkaError::code)?;
-        let request = asked(request).map_err(KafkaError::code)?;
+        let mut request = asked(request).map_err(KafkaError::code)?;
+        let has_agent = request.features.remove(AGENT_FEATURE).is_some();
         let (id, incarnation_id) = (request.id, request.incarnation_id);
         // The rules depend on the log's first records, which say whether it is for a migration.
         self.seen(REGISTERED_WITHIN, |image| image.features().metadata_version()).await.map_err(KafkaError::code)?;
         let admitted = match request.is_migrating_zk_broker {
             true => Ok(()),
-            false => self.admission.check_kraft_mode(&self.log.image(), id).await,
+            false => {
+                let verdict = self.admission.check_kraft_mode(&self.log.image(), id).await;
+                verdict.and_then(|()| self.admission.check_agent(id, has_agent))
+            }
         };
         if let Err(refusal) = admitted.and_then(|()| self.migration.broker_registers(request)) {
             tracing::warn!(broker = %id, %refusal, "a broker's registration was refused");

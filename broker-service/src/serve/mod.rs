@@ -21,6 +21,7 @@ use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use broker_registry::{RegistrationRefusal, watched_czxid};
+use kafka_config::OldestRelease;
 use kafka_protocol::messages::{DescribeQuorumResponse, EnvelopeRequest, EnvelopeResponse};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{BrokerEpoch, NodeId, TimestampMs};
@@ -32,6 +33,7 @@ use migration::gate::WriteClass;
 use store_kraft::fetch::ObservedLog;
 
 pub use self::admin::AdminOptions;
+pub use self::admission::AGENT_FEATURE;
 pub use self::partitions::{UncleanElections, alive};
 
 pub(crate) use self::failed::failed;
@@ -110,6 +112,8 @@ pub struct ServeOptions {
     /// The brokers whose topic ids were never compared with the log's. While they have replicas, they are not registered
     /// in KRaft mode.
     pub uncompared: CurrentBrokers,
+    /// The oldest release among the brokers on ZooKeeper. It decides whether those in KRaft mode need the Java agent.
+    pub oldest_release: OldestRelease,
 }
 
 /// How a controller acts as one of the brokers.
@@ -184,7 +188,8 @@ impl BrokerService {
     ) -> Self {
         let watched = migration.brokers_in_zookeeper();
         let in_zookeeper = Arc::new(move || watched.borrow().iter().flat_map(|it| it.keys().copied()).collect());
-        let admission = Arc::new(Admission::new(Arc::clone(&options.uncompared), in_zookeeper));
+        let admission =
+            Arc::new(Admission::new(Arc::clone(&options.uncompared), in_zookeeper, options.oldest_release.clone()));
         let observing = Observing::new(Arc::clone(&log), Arc::clone(&admission), &options);
         let log: Arc<dyn MetadataLog> = log;
         Self {
@@ -202,6 +207,7 @@ impl BrokerService {
                 writer.clone(),
                 options.deliveries.clone(),
                 options.admin.clone(),
+                options.oldest_release.clone(),
             ),
             migration,
             writer,
@@ -259,7 +265,7 @@ impl BrokerService {
     }
 
     /// The brokers that this controller has kept out of KRaft mode in the last minutes, because they would set replicas
-    /// aside.
+    /// aside, or lack the agent.
     pub fn turned_away(&self) -> BTreeMap<NodeId, RegistrationRefusal> {
         self.admission.refusals()
     }
@@ -323,7 +329,7 @@ impl BrokerService {
             Request::ControlledShutdown(it) => Response::ControlledShutdown(lifecycle.shut_down(it).await?),
             Request::UnregisterBroker(it) => Response::UnregisterBroker(lifecycle.unregister(it).await?),
             Request::AlterPartition(it) => {
-                let answer = partitions.alter(it).await;
+                let answer = partitions.alter(it, version).await;
                 // The ISRs of a broker that is always refused never grow.
                 let mut changes = answer.topics.iter().flat_map(|topic| &topic.partitions);
                 if answer.error_code == 0 && changes.any(|change| change.error_code == 0) {

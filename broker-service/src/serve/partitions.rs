@@ -23,8 +23,8 @@ use migration::gate::WriteClass;
 use tokio::sync::watch;
 
 use crate::channel::{Deliveries, Delivery};
-use crate::convert::{broker, brokers, from_kafka, node, to_kafka};
-use crate::decide::alter_partition::{self, Outcome, alter_partitions};
+use crate::convert::{broker, brokers, from_kafka, node};
+use crate::decide::alter_partition::{self, Outcomes, alter_partitions};
 use crate::decide::assign_directories::assign_directories;
 use crate::decide::elect_leaders::rebalance_leaders;
 use crate::decide::elections::{ClusterFitness, Elections, alive_in_zookeeper, may_need_elections};
@@ -90,20 +90,16 @@ impl Partitions {
         Self { log, migration, writer, unclean }
     }
 
-    pub(super) async fn alter(&self, request: &AlterPartitionRequest) -> AlterPartitionResponse {
+    pub(super) async fn alter(&self, request: &AlterPartitionRequest, version: i16) -> AlterPartitionResponse {
         let response = AlterPartitionResponse::default();
         let (id, epoch) = (node(request.broker_id), BrokerEpoch(request.broker_epoch));
-        let wanted = match wanted(request) {
-            Ok(wanted) => wanted,
-            Err(error) => return response.with_error_code(error.code()),
-        };
         let decide = |image: &_| {
             let there = alive(&self.migration, image);
             let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
-            alter_partitions(&fitness, id, epoch, &wanted)
+            alter_partitions(&fitness, id, epoch, &wanted(request, version, image)?, version)
         };
         match self.writer.write(WriteClass::LeaderAndIsr, decide).await {
-            Ok(outcomes) => response.with_topics(answered(outcomes)),
+            Ok(outcomes) => response.with_topics(answered(request, outcomes)),
             Err(error) => response.with_error_code(error.code()),
         }
     }
@@ -284,11 +280,16 @@ impl Partitions {
     }
 }
 
-/// Converts the request into our own types.
-fn wanted(request: &AlterPartitionRequest) -> Result<Vec<(TopicPartition, alter_partition::Wanted)>, KafkaError> {
+/// Converts the request into our own types. Before version 2 it has the names of topics; an unknown one gets an id that no topic has.
+fn wanted(
+    request: &AlterPartitionRequest,
+    version: i16,
+    image: &MetadataImage,
+) -> Result<Vec<(TopicPartition, alter_partition::Wanted)>, KafkaError> {
     let mut all = Vec::new();
     for topic in &request.topics {
-        let topic_id = TopicId(from_kafka(topic.topic_id));
+        let by_name = image.topics().id(&topic.topic_name).filter(|_| version < 2);
+        let topic_id = by_name.unwrap_or(TopicId(from_kafka(topic.topic_id)));
         for asked in &topic.partitions {
             let place = TopicPartition { topic_id, partition: PartitionId(asked.partition_index) };
             all.push((place, of_one(asked)?));
@@ -299,7 +300,7 @@ fn wanted(request: &AlterPartitionRequest) -> Result<Vec<(TopicPartition, alter_
 
 fn of_one(asked: &Asked) -> Result<alter_partition::Wanted, KafkaError> {
     let known = |epoch: i64| (epoch >= 0).then_some(BrokerEpoch(epoch));
-    // Version 2 contains only the ids.
+    // Before version 3 it contains only the ids.
     let with_epochs = asked.new_isr_with_epochs.iter().map(|it| (node(it.broker_id), known(it.broker_epoch)));
     let isr = asked.new_isr.iter().map(|id| (node(*id), None)).chain(with_epochs).collect();
     Ok(alter_partition::Wanted {
@@ -345,12 +346,11 @@ fn assigned(
     directories
 }
 
-/// The results, topic by topic, in the order of the request.
-fn answered(outcomes: Vec<(TopicPartition, Outcome)>) -> Vec<TopicData> {
-    let mut topics: Vec<TopicData> = Vec::new();
-    for (place, outcome) in outcomes {
+/// The results in the shape of the request.
+fn answered(request: &AlterPartitionRequest, outcomes: Outcomes) -> Vec<TopicData> {
+    let mut results = outcomes.into_iter().map(|(place, outcome)| {
         let data = PartitionData::default().with_partition_index(place.partition.0);
-        let data = match outcome {
+        match outcome {
             Ok(now) => data
                 .with_leader_id(broker(now.leader.unwrap_or(NodeId::NONE)))
                 .with_leader_epoch(now.leader_epoch.0)
@@ -358,12 +358,11 @@ fn answered(outcomes: Vec<(TopicPartition, Outcome)>) -> Vec<TopicData> {
                 .with_leader_recovery_state(now.leader_recovery_state.code())
                 .with_partition_epoch(now.partition_epoch.0),
             Err(error) => data.with_error_code(error.code()),
-        };
-        let topic_id = to_kafka(place.topic_id.0);
-        match topics.last_mut().filter(|topic| topic.topic_id == topic_id) {
-            Some(topic) => topic.partitions.push(data),
-            None => topics.push(TopicData::default().with_topic_id(topic_id).with_partitions(vec![data])),
         }
-    }
-    topics
+    });
+    let topics = request.topics.iter().map(|asked| {
+        let topic = TopicData::default().with_topic_id(asked.topic_id).with_topic_name(asked.topic_name.clone());
+        topic.with_partitions(results.by_ref().take(asked.partitions.len()).collect())
+    });
+    topics.collect()
 }

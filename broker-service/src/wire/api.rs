@@ -183,7 +183,7 @@ apis! {
     AlterClientQuotas(AlterClientQuotasRequest, AlterClientQuotasResponse) 0..=1, Clients;
     AlterUserScramCredentials(AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse) 0..=0, Clients;
     DescribeQuorum(DescribeQuorumRequest, DescribeQuorumResponse) 0..=2, Clients;
-    AlterPartition(AlterPartitionRequest, AlterPartitionResponse) 2..=3, Brokers;
+    AlterPartition(AlterPartitionRequest, AlterPartitionResponse) 0..=3, Brokers;
     UpdateFeatures(UpdateFeaturesRequest, UpdateFeaturesResponse) 0..=1, Clients;
     Envelope(EnvelopeRequest, EnvelopeResponse) 0..=0, BrokersForClients;
     FetchSnapshot(FetchSnapshotRequest, FetchSnapshotResponse) 0..=1, Brokers;

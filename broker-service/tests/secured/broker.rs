@@ -9,9 +9,10 @@ use broker_service::Secret;
 use broker_service::channel::{ChannelSecurity, SaslCredentials, SaslMechanism, TcpBrokerChannel};
 use bytes::{Buf as _, Bytes, BytesMut};
 use hmac::{Hmac, KeyInit, Mac};
+use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{
-    RequestHeader, ResponseHeader, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
-    SaslHandshakeResponse, UpdateMetadataRequest, UpdateMetadataResponse,
+    ApiVersionsResponse, RequestHeader, ResponseHeader, SaslAuthenticateRequest, SaslAuthenticateResponse,
+    SaslHandshakeRequest, SaslHandshakeResponse, UpdateMetadataRequest, UpdateMetadataResponse,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable, HeaderVersion, StrBytes};
 use metadata_core::id::{BrokerEpoch, IncarnationId, KRaftLeaderEpoch, NodeId, Offset, TopicId, ZkControllerEpoch};
@@ -229,6 +230,11 @@ async fn converse(
                     return;
                 }
             }
+            (18, _) if known => {
+                // The newest Fetch of Kafka 3.9.
+                let fetch = ApiVersion::default().with_api_key(1).with_max_version(17);
+                send(&mut stream, &ApiVersionsResponse::default().with_api_keys(vec![fetch]), id, version).await;
+            }
             (6, _) if known => {
                 let request = UpdateMetadataRequest::decode(&mut body, version).unwrap();
                 told.send(Seen::Told(request.broker_epoch)).unwrap();
@@ -247,10 +253,11 @@ async fn asked(stream: &mut (impl AsyncRead + Unpin)) -> Option<(RequestHeader, 
     stream.read_exact(&mut bytes).await.ok()?;
     let mut bytes = Bytes::from(bytes);
     let key = i16::from_be_bytes([bytes[0], bytes[1]]);
-    let header = RequestHeader::decode(&mut bytes, if key == 17 { 1 } else { 2 }).unwrap();
+    let header = RequestHeader::decode(&mut bytes, if key == 17 || key == 18 { 1 } else { 2 }).unwrap();
     assert_eq!(header.client_id.as_deref(), Some("3000"));
     let version = match key {
         17 => 1,
+        18 => 0,
         36 => 2,
         _ => 8,
     };

@@ -138,6 +138,7 @@ impl Served {
             deliveries: Deliveries::default(),
             left_out: Arc::new(Default::default),
             uncompared: Arc::new(Default::default),
+            oldest_release: Default::default(),
         };
         let writer = MetadataWriter::new(Arc::<KraftLog>::clone(&log), gate.clone(), Turns::default());
         let observed = Arc::<KraftLog>::clone(&log);

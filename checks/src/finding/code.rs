@@ -68,8 +68,10 @@ codes! {
         "a replica without `partition.metadata`: a broker in KRaft mode would set its messages aside \
          (`NAME.ID-stray`) and begin without any";
     BrokerProtocol = "BROKER_PROTOCOL", Blocker,
-        "`inter.broker.protocol.version` is below 3.0: brokers and the log would assign the same producer ids, **and \
-         acknowledged messages would be lost**";
+        "`inter.broker.protocol.version` is below 2.8: replicas have no topic ids, **and a broker in KRaft mode would set their \
+         messages aside**";
+    MessageFormat = "MESSAGE_FORMAT", Blocker,
+        "messages are written in a format before 0.11, without the leader epochs by which a new broker finds out where its replica differs";
     MigrationLeft = "MIGRATION_LEFT", Blocker,
         "`/migration` is left from an earlier migration. Controllers would assume that the copy is done, and \
          overwrite your metadata with their own";
@@ -116,7 +118,9 @@ codes! {
     AccessDenied = "ACCESS_DENIED", Blocker,
         "ZooKeeper's access lists would not let the controllers write, with the credentials that this command has";
     BrokerTooOld = "BROKER_TOO_OLD", Blocker,
-        "the broker's release is too old to work with KRaft controllers: upgrade it first";
+        "the broker runs a release before 2.8, or one before 3.5 is to get migration settings. The finding has the way: see docs/old-releases.md";
+    AgentUnusable = "AGENT_UNUSABLE", Blocker,
+        "beside brokers of Kafka 2.8 to 3.4 a broker in KRaft mode needs the Java agent, and can't be started with it: see docs/old-releases.md";
     BrokerLogin = "BROKER_LOGIN", Blocker,
         "a listener has Kerberos, and the controllers' file lacks a keytab or the same rules (docs/kerberos.md) for \
          it. Or brokers authenticate to each other with a mechanism that is not \
@@ -192,6 +196,8 @@ codes! {
         "a broker's machine can't connect to a controller's, or that can't connect to another, to a broker, or to any server of ZooKeeper";
     JavaOptionMissing = "JAVA_OPTION_MISSING", Blocker,
         "Kafka 4 would not start, because the address of the OAuth provider is not allowed on its command line";
+    QuotaLapses = "QUOTA_LAPSES", Warning,
+        "a default quota in the file of a broker of Kafka 2.8, which later releases ignore. The finding has the command that keeps it";
     BrokerListOpen = "BROKER_LIST_OPEN", Warning,
         "brokers ask for a login, but every client of ZooKeeper may register a broker, and so get at logins \
          (docs/threat-model.md), with or without the migration. Let only brokers and controllers reach ZooKeeper";
@@ -251,6 +257,8 @@ codes! {
          own when it starts. Or something could not be tried on another machine";
     ListenerUnreachable = "LISTENER_UNREACHABLE", Warning,
         "this machine can't connect to a broker's listener";
+    OldRelease = "OLD_RELEASE", Note,
+        "a broker runs Kafka 2.8 to 3.4, so it takes a Java agent, or one more restart: see docs/old-releases.md";
     ClientsCounted = "CLIENTS_COUNTED", Note,
         "for how long the brokers have counted requests, without any that Kafka 4 refuses";
     MonitoringChanges = "MONITORING_CHANGES", Note,

@@ -3,12 +3,11 @@
 use std::path::PathBuf;
 
 use broker_service::settings::ignored;
-use kafka_config::Voters;
 use kafka_config::cluster_settings::is_compared;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{Quorum, refusals};
+use kafka_config::{BrokerRelease, ProtocolVersion, Voters};
 use metadata_core::id::NodeId;
-use metadata_core::metadata_version::MetadataVersion;
 
 use crate::{BrokerFile, Code, Facts, Finding, Subject};
 
@@ -34,7 +33,10 @@ pub(super) fn log_directories(facts: &Facts) -> Vec<Finding> {
             "do this before you restart that broker",
         )
     });
-    let ids = judged.without_topic_id.into_iter().map(|it| {
+    // Kafka 2.8 writes the file only for some of its controller's requests, and ours send it those.
+    let is_written_later = facts.brokers.old_release() == Some(BrokerRelease::V2_8)
+        && facts.brokers.protocols.values().all(|it| *it >= ProtocolVersion::OLDEST_SUPPORTED);
+    let ids = judged.without_topic_id.into_iter().filter(|_| !is_written_later).map(|it| {
         let cause = "no partition.metadata, so a broker in KRaft mode would set it aside, and begin without messages";
         let remedy = "restart that broker with inter.broker.protocol.version 2.8 or later: it writes the file";
         let replica = Subject::Directory(it);
@@ -56,7 +58,7 @@ pub(super) fn log_directories(facts: &Facts) -> Vec<Finding> {
 }
 
 pub(super) fn unconvertible_settings(facts: &Facts) -> Vec<Finding> {
-    facts.brokers.files.iter().flat_map(|file| judge_file(file, facts.controllers.metadata_version)).collect()
+    facts.brokers.files.iter().flat_map(|file| judge_file(file, facts)).collect()
 }
 
 /// In KRaft mode the controllers decide how long a broker may be silent, for example during a garbage collection.
@@ -73,8 +75,8 @@ pub(super) fn shorter_sessions(Facts { brokers, controllers, .. }: &Facts) -> Ve
     shortened.map(finding).collect()
 }
 
-fn judge_file(file: &BrokerFile, version: MetadataVersion) -> Vec<Finding> {
-    let config = &file.config;
+fn judge_file(file: &BrokerFile, facts: &Facts) -> Vec<Finding> {
+    let (config, version) = (&file.config, facts.controllers.metadata_version);
     let found = |code, cause: String, remedy: &str| Finding::new(code, file.subject(), cause, remedy);
     let generated = config.id().is_none().then(|| {
         let cause = match config.get("broker.id") {
@@ -88,7 +90,8 @@ fn judge_file(file: &BrokerFile, version: MetadataVersion) -> Vec<Finding> {
     let controller = NodeId(i32::MAX);
     let voters = Voters([(controller, "localhost:9093".to_owned())].into());
     let quorum = Quorum { node_id: controller, voters, data_dir: PathBuf::new() };
-    let converted = config.as_broker(config.id().unwrap_or(NodeId(0)), &quorum);
+    let mut converted = config.as_broker(config.id().unwrap_or(NodeId(0)), &quorum);
+    facts.brokers.old_release().into_iter().for_each(|release| config.keep_behaviour_of(release, &mut converted));
     let refused = refusals(&converted).into_iter().map(|cause| {
         let cause = format!("a broker in KRaft mode would not start with these settings: {cause}");
         found(Code::BrokerConfigRefused, cause, "change that in the file before the broker's restart")
@@ -141,7 +144,7 @@ mod tests {
             ("log.segment.bytes=100", "has log.segment.bytes=1048576 instead"),
             ("log.message.timestamp.difference.max.ms=5", "log.message.timestamp.after.max.ms instead"),
         ] {
-            let found = judge_file(&file(line), MetadataVersion::LATEST_PRODUCTION);
+            let found = judge_file(&file(line), &Facts::default());
             let about_it = found.iter().find(|it| line.starts_with(it.cause.split(':').next().unwrap())).unwrap();
             assert!(about_it.remedy.ends_with(expected), "{line}: {}", about_it.remedy);
         }

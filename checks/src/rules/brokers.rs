@@ -1,6 +1,6 @@
 //! Rules for what brokers have registered, and for whether they answer.
 
-use broker_service::channel::{BrokerSettings, Followable};
+use broker_service::channel::BrokerSettings;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, SecurityProtocol};
@@ -70,26 +70,6 @@ pub(super) fn unreachable_listeners(facts: &Facts) -> Vec<Finding> {
         Finding::new(Code::ListenerUnreachable, listener, format!("can't be reached from here ({why})"), remedy)
     };
     facts.brokers.unreachable.iter().map(finding).collect()
-}
-
-pub(super) fn old_releases(facts: &Facts) -> Vec<Finding> {
-    let version = facts.controllers.metadata_version;
-    let finding = |(id, followable): (&NodeId, &Followable)| match followable {
-        Followable::Yes => None,
-        Followable::Never => Some(Finding::new(
-            Code::BrokerTooOld,
-            *id,
-            "the release is too old to work with KRaft controllers",
-            "upgrade it to Kafka 3.5 or later; or stop the cluster, and use `export`",
-        )),
-        Followable::UpTo(fits) => Some(Finding::new(
-            Code::MetadataVersion,
-            *id,
-            format!("brokers in KRaft mode could not replicate from this release at metadata version {version}"),
-            format!("set {}={fits} in the controllers' file", keys::METADATA_VERSION),
-        )),
-    };
-    facts.brokers.followable.iter().filter_map(finding).collect()
 }
 
 /// With `kraft.version` 1 a broker looks the leader's address up by its own name for that listener, and exits if the leader has another.

@@ -116,7 +116,7 @@ fn list_refused(counted: &[(NodeId, &RequestCounts)], is_recent: bool) -> String
             several => format!("{} brokers", several.len()),
         };
         let senders = Some(Vec::from_iter(senders).join(", ")).filter(|it| !it.is_empty());
-        let senders = Printable(senders.unwrap_or_else(|| "software that gives no name".to_owned()));
+        let senders = Printable(senders.unwrap_or_else(|| "software whose name is not known".to_owned()));
         format!("\n  {request} version {version}: {sum} at {place}, from {senders}")
     };
     all.into_iter().map(line).collect()

@@ -90,6 +90,11 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
                 "add this to KAFKA_OPTS in an Environment line of its systemd service; it need not be restarted for that: {option}"
             ),
         ),
+        MachineFault::NoAgent(why) => (
+            Code::AgentUnusable,
+            format!("beside its old release it needs the Java agent in KRaft mode: {why}"),
+            "docs/old-releases.md has what the agent needs, and the way without it".to_owned(),
+        ),
         MachineFault::ChangedFile(what) => (
             Code::FileChanged,
             format!("it was started with other settings than its file has: {what}"),

@@ -8,6 +8,7 @@ mod controllers;
 mod machines;
 mod metadata;
 mod neighbours;
+mod old_releases;
 mod plugins;
 mod shared_settings;
 mod zookeeper;
@@ -74,9 +75,12 @@ const RULES: &[(Rule, &[Stage])] = {
         (brokers::other_registered_protocols, &[Start]),
         (brokers::unknown_settings, &[Takeover, InCharge]),
         (brokers::unreachable_listeners, &[]),
-        (brokers::old_releases, &[]),
         (brokers::other_listener_names, &[Takeover, Restart]),
         (brokers::incomplete_dynamic_maps, &[Restart]),
+        (old_releases::unsupported_releases, &[Takeover]),
+        (old_releases::releases_to_follow, &[]),
+        (old_releases::old_message_formats, &[Restart]),
+        (old_releases::static_quotas, &[]),
         (broker_settings::unfit_settings, &[Takeover, InCharge]),
         (shared_settings::harmful_differences, &[Start]),
         (shared_settings::differences, &[Takeover, InCharge, Restart]),

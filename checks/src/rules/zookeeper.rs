@@ -38,7 +38,7 @@ pub(super) fn odd_registrations(facts: &Facts) -> Vec<Finding> {
         let versions =
             broker.metadata_versions.filter(|versions| !versions.contains(facts.controllers.metadata_version))?;
         let cause = format!("inter.broker.protocol.version is {versions}, according to {}", path::BROKER_IDS);
-        let remedy = "set it to 3.0 or later on every broker, with one rolling restart";
+        let remedy = "set it to 2.8 or later on every broker, with one rolling restart";
         Some(Finding::new(Code::BrokerProtocol, *id, cause, remedy))
     });
     unreadable.chain(old).collect()

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use metadata_core::id::NodeId;
 use store_zk::client::{ConnectError, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
+use store_zk::znode::broker::is_controller;
 use store_zk::znode::cluster::decode_cluster_id;
 use store_zk::znode::path;
 use tokio::time::timeout;
@@ -125,7 +126,8 @@ async fn by_owner(session: &dyn ZkSession, names: Vec<String>) -> Result<(Vec<St
     let reads = names.iter().map(|name| ZkRead::Data(format!("{}/{name}", path::BROKER_IDS))).collect();
     let outcomes = session.multi_read(reads).await?;
     let lives = |outcome: &ReadOutcome| match outcome {
-        ReadOutcome::Data(node) => Some(node.stat.ephemeral_owner != 0),
+        ReadOutcome::Data(node) if node.stat.ephemeral_owner == 0 => Some(false),
+        ReadOutcome::Data(node) => (!is_controller(&node.data)).then_some(true),
         // The broker has just gone.
         ReadOutcome::Failed(ZkCode::NoNode) => None,
         // Without permission to read the znode, all that is known is that it exists.

@@ -93,7 +93,7 @@ impl Controller {
         let controller = blocking("the controller's configuration was not read", move || {
             Ok(kafka_config::load(&path).map(|file| file.text() + &accepted).map_err(|error| error.to_string()))
         });
-        Ok(restarts.look(&self.log.image(), id, controller.await?).await)
+        Ok(restarts.look(&self.log.image(), id, controller.await?, self.old_release()).await)
     }
 
     /// Allows brokers to be restarted now, or to be started if they are down. `by` says who restarts them; an operator

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use broker_registry::{Readiness, UnreadyReason};
+use kafka_config::BrokerRelease;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
@@ -46,6 +47,8 @@ pub struct GoReport {
     pub out_of_step: Vec<String>,
     /// After a trial, the broker that is the controller in ZooKeeper again.
     pub given_back_to: Option<i32>,
+    /// The oldest release among the brokers, if brokers in KRaft mode need the Java agent because of it.
+    pub old_release: Option<BrokerRelease>,
 }
 
 impl Controller {
@@ -80,14 +83,17 @@ impl Controller {
             }
             _ => {}
         }
+        // The order has the brokers' oldest release, and a controller that has just started does not know them yet.
+        drop(timeout(CHECKED_WITHIN, self.watch().wait_for(|now| now.assessment.is_some())).await);
         // A takeover that is under way must come to its verdict.
+        let mut standing = self.standing(order.clone());
         if self.is_proved() {
-            self.check_settings_for_go().await?;
+            standing.old_release = self.check_settings_for_go().await?;
         }
         let is_trial = order.trial_seconds.is_some();
         // The verdict on an earlier order does not answer this one.
         told.send_replace(None);
-        let ordered = self.standing(order).write(&*self.log).await;
+        let ordered = standing.write(&*self.log).await;
         ordered.map_err(|failure| failure.while_doing("the brokers are not taken over"))?;
         let mut status = self.watch();
         let mut taken_over = None;
@@ -148,7 +154,7 @@ impl Controller {
         let is_ready = |now: &Status| obstacles(now, without).is_empty();
         let is_ready = timeout(CHECKED_WITHIN, status.wait_for(is_ready)).await.is_ok_and(|ready| ready.is_ok());
         // Only now, because a controller that has just started does not know the brokers yet.
-        self.check_settings_for_go().await?;
+        let old_release = self.check_settings_for_go().await?;
         if !is_ready {
             let now = status.borrow();
             return Err(advising(refused(obstacles(&now, without)), &now));
@@ -156,11 +162,17 @@ impl Controller {
         migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(in_words(&error)))?;
         let listeners =
             status.borrow().brokers.values().flat_map(|it| it.endpoints.keys().cloned()).collect::<BTreeSet<_>>();
-        Ok(GoReport { without_controller: &listeners - &self.found_at, ..self.report(without) })
+        Ok(GoReport { without_controller: &listeners - &self.found_at, old_release, ..self.report(without) })
     }
 
+    /// An order that replaces the one in the log.
     fn standing(&self, order: GoOrder) -> Standing {
-        Standing::new(order, &self.watch().borrow().brokers)
+        Standing { old_release: self.old_release(), ..Standing::new(order, &self.watch().borrow().brokers) }
+    }
+
+    /// The oldest release that was taken over, as long as brokers in KRaft mode need the agent because of it.
+    pub(super) fn old_release(&self) -> Option<BrokerRelease> {
+        self.log.standing_order().map(|_| Standing::oldest_release(&*self.log)).filter(|it| it.needs_agent())
     }
 
     /// The brokers that the order in the log leaves out.
@@ -173,7 +185,14 @@ impl Controller {
         let left_out = without.iter().copied().collect();
         let without_controller = without_controller(&self.log.image(), &self.found_at);
         let out_of_step = self.quorum().out_of_step();
-        GoReport { brokers, left_out, without_controller, out_of_step, given_back_to: None }
+        GoReport {
+            brokers,
+            left_out,
+            without_controller,
+            out_of_step,
+            given_back_to: None,
+            old_release: self.old_release(),
+        }
     }
 
     /// Answers a repeated `go` after the takeover, by the present state of the brokers. From now on only the
@@ -209,8 +228,9 @@ impl Controller {
         proof::lacks(&self.log.image(), evidence.as_ref(), &BTreeSet::new(), &order.without, own, Instant::now())
     }
 
-    async fn check_settings_for_go(&self) -> Result<(), Failure> {
-        let Some(settings) = &self.settings_check else { return Ok(()) };
+    /// Returns the oldest release among the brokers, if that needs the agent.
+    async fn check_settings_for_go(&self) -> Result<Option<BrokerRelease>, Failure> {
+        let Some(settings) = &self.settings_check else { return Ok(None) };
         let brokers = self.watch().borrow().brokers.clone();
         settings.check_for_takeover(&brokers, &*self.log).await
     }

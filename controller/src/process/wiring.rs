@@ -8,6 +8,7 @@ use broker_registry::{OperatorsSettings, Service};
 use broker_service::channel::{Deliveries, TcpBrokerChannel};
 use broker_service::serve::{AdminOptions, AmongBrokers, ServeOptions, Serving};
 use broker_service::write::{MetadataWriter, Turns};
+use kafka_config::OldestRelease;
 use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersionRange;
@@ -15,7 +16,7 @@ use migration::gate::{DivergenceBudget, Gate};
 use migration::propagate::BrokerChannel;
 use migration::{Migration, MigrationHandle, MigrationOptions, Ports};
 use store_kraft::{Attended, QuorumLog};
-use store_zk::{ZkStore, ZkStoreOptions};
+use store_zk::{ControllerRegistration, ZkStore, ZkStoreOptions};
 use tokio::sync::{Mutex, watch};
 
 use super::Controller;
@@ -166,11 +167,23 @@ impl ControllerBuilder {
         self.among_brokers().is_some()
     }
 
+    fn oldest_release(&self) -> OldestRelease {
+        let log = Arc::clone(&self.log);
+        match self.takes_over() {
+            true => OldestRelease::new(move || Standing::oldest_release(&*log)),
+            false => OldestRelease::default(),
+        }
+    }
+
     fn store(&self) -> ZkStore {
         let ControllerOptions { connector, settings, metadata_version, deletions_share_max, .. } = &self.options;
         let options = ZkStoreOptions {
             // Brokers without migration settings write to ZooKeeper without asking a controller.
             brokers_write: self.takes_over(),
+            registration: ControllerRegistration {
+                relays: self.among_brokers().map(AmongBrokers::endpoints).unwrap_or_default(),
+                oldest_release: self.oldest_release(),
+            },
             watermark: self.log.zookeeper_watermark(),
             accepts_loss: self.options.accepts_loss,
             ..store_options(settings, Arc::<dyn QuorumLog>::clone(&self.log), *metadata_version, *deletions_share_max)
@@ -190,7 +203,10 @@ impl ControllerBuilder {
         let log = || Arc::<dyn QuorumLog>::clone(&self.log);
         let channel = brokers.as_ref().zip(self.settings_check.clone()).map(|(brokers, rules)| {
             let channel = TcpBrokerChannel::new(brokers.channel.clone()).with_settings_rules(rules);
-            channel.at(*metadata_version).with_topics_of(Arc::<ZkStore>::clone(store))
+            channel
+                .with_oldest_release(self.oldest_release())
+                .at(*metadata_version)
+                .with_topics_of(Arc::<ZkStore>::clone(store))
         });
         let deliveries = channel.as_ref().map(TcpBrokerChannel::deliveries).unwrap_or_default();
         let secret = (secret_check == SecretCheck::NotYet).then(|| SecretOwed {
@@ -325,6 +341,7 @@ impl ControllerBuilder {
                 Standing::of(&*ordered).map(|it| it.left_alone(&ordered.image())).unwrap_or_default()
             }),
             uncompared: Arc::new(move || Standing::uncompared_brokers(&*compared).into_iter().map(NodeId).collect()),
+            oldest_release: self.oldest_release(),
         };
         let log = Arc::<dyn QuorumLog>::clone(&self.log);
         let serving = Serving::start(log, handle.clone(), writer.clone(), &brokers.listen, options).await;

@@ -9,8 +9,10 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use metadata_core::error::Result;
 use metadata_core::id::Position;
+use metadata_core::id::ProducerId;
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{Expected, KraftLeadership};
+use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::VersionedRecord;
 use metadata_core::store::{
     Capability, Claimed, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter, Survey,
@@ -228,6 +230,10 @@ impl StoreWriter for MeasuredWriter {
         let report = self.inner.overrule(image, base).await?;
         self.full_syncs.note(start.elapsed());
         Ok(report)
+    }
+
+    async fn reserve_producer_ids(&mut self, next: Option<ProducerId>) -> Result<Option<ReservedRange>> {
+        self.inner.reserve_producer_ids(next).await
     }
 
     async fn prepare_finalization(&mut self) -> Result<()> {

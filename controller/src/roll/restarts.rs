@@ -11,6 +11,7 @@ use broker_service::channel::{
 };
 use broker_service::network::Network;
 use futures::future::join_all;
+use kafka_config::BrokerRelease;
 use kafka_config::kraft_mode::needed_at_start;
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, Endpoint, MetadataImage};
@@ -54,6 +55,8 @@ pub struct BeforeRestart {
     /// Listeners and end offsets that can't be compared after the restart, because there is no answer now: a sentence
     /// for each.
     pub silent: Vec<String>,
+    /// The oldest release that was taken over, if the broker needs the Java agent because of it.
+    pub old_release: Option<BrokerRelease>,
 }
 
 /// How the listeners of a broker answered.
@@ -254,13 +257,14 @@ impl Restarts {
         image: &MetadataImage,
         id: NodeId,
         controller: Result<String, String>,
+        old_release: Option<BrokerRelease>,
     ) -> BeforeRestart {
         let needed_at_start = needed_at_start(image, id);
         let registered = image.cluster().broker(id);
         let endpoint = registered.and_then(|broker| broker.endpoints.get(&self.inter_broker_listener));
         let Some(broker) = registered.filter(|broker| !broker.fenced) else {
             let started_with = Err("the broker is not running".to_owned());
-            return BeforeRestart { needed_at_start, started_with, controller, silent: Vec::new() };
+            return BeforeRestart { needed_at_start, started_with, controller, silent: Vec::new(), old_release };
         };
         let mut before = answers(&*self.security.network(), broker, |_| true).await;
         let silent = before.iter().filter_map(|(listener, answer)| {
@@ -286,7 +290,7 @@ impl Restarts {
             Some(endpoint) => started_with(endpoint, id, &self.security).await,
             None => Err(format!("it has no listener {}", self.inter_broker_listener)),
         };
-        BeforeRestart { needed_at_start, started_with, controller, silent }
+        BeforeRestart { needed_at_start, started_with, controller, silent, old_release }
     }
 
     /// Tries the listeners of restarted brokers, of each process until they have answered as before.

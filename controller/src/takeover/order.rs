@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kafka_config::BrokerRelease;
 use metadata_core::brokers::{BrokerIncarnation, BrokerPresence};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
+use metadata_core::record::ZkMigrationState;
 use serde::{Deserialize, Serialize};
 use store_kraft::{QuorumLog, StandingOrder};
 
@@ -47,6 +49,9 @@ pub(crate) struct Standing {
     /// The highest broker epoch in `/brokers/ids` when the order was given. A run with a higher one has begun since.
     #[serde(default)]
     pub(crate) newest_run: i64,
+    /// The oldest release among the brokers when the order was given, if that needs the agent. The order is then kept for its sake.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) old_release: Option<BrokerRelease>,
 }
 
 impl Standing {
@@ -61,7 +66,8 @@ impl Standing {
             BrokerIncarnation::Znode { czxid } => Some(czxid),
             BrokerIncarnation::Process(_) => None,
         });
-        Self { uncompared: order.without.clone(), order, proved: false, newest_run: epochs.max().unwrap_or_default() }
+        let newest_run = epochs.max().unwrap_or_default();
+        Self { uncompared: order.without.clone(), order, proved: false, newest_run, old_release: None }
     }
 
     /// Replaces the order in the log, or removes it if nothing is left to remember.
@@ -71,7 +77,8 @@ impl Standing {
     pub(crate) async fn write(&self, log: &dyn QuorumLog) -> Result<(), Failure> {
         let too_long =
             || Failure::usage("too many brokers are left out").next("leave out only those that are known to be broken");
-        let is_done = self.proved && self.order.without.is_empty() && self.uncompared.is_empty();
+        let is_done =
+            self.proved && self.order.without.is_empty() && self.uncompared.is_empty() && self.old_release.is_none();
         let order = if is_done { None } else { Some(self.written().ok_or_else(too_long)?) };
         Ok(log.set_standing_order(order).await?)
     }
@@ -103,6 +110,21 @@ impl Standing {
     fn uncompared_under(order: &StandingOrder, image: &MetadataImage) -> BTreeSet<i32> {
         let with_replicas = || image.topics().tally().brokers().map(|id| id.0).collect();
         Self::read(order).map_or_else(with_replicas, |standing| standing.uncompared)
+    }
+
+    /// The oldest release that a broker on ZooKeeper may run.
+    pub(crate) fn oldest_release(log: &dyn QuorumLog) -> BrokerRelease {
+        Self::oldest_release_under(log.standing_order().as_ref(), log.image().zk_migration_state())
+    }
+
+    fn oldest_release_under(order: Option<&StandingOrder>, state: ZkMigrationState) -> BrokerRelease {
+        match (state, order.map(Self::read)) {
+            (ZkMigrationState::PostMigration, _) => BrokerRelease::OLDEST_WITHOUT_AGENT,
+            (_, Some(Some(standing))) => standing.old_release.unwrap_or(BrokerRelease::OLDEST_WITHOUT_AGENT),
+            // An order that can't be read may be for any release, and before an order any may still be taken over.
+            (_, Some(None)) | (ZkMigrationState::PreMigration, None) => BrokerRelease::OLDEST_SUPPORTED,
+            (_, None) => BrokerRelease::OLDEST_WITHOUT_AGENT,
+        }
     }
 
     fn read(order: &StandingOrder) -> Option<Self> {
@@ -151,6 +173,24 @@ mod tests {
         assert_eq!(Standing::uncompared_under(&readable.written().unwrap(), &image), [2].into());
         let of_a_newer_version = StandingOrder::new("{}".to_owned()).unwrap();
         assert_eq!(Standing::uncompared_under(&of_a_newer_version, &image), [1, 2].into());
+    }
+
+    #[test]
+    fn an_old_release_counts_from_the_order_until_the_finalization() {
+        use BrokerRelease::{V2_8, V3_3, V3_5};
+        use ZkMigrationState::{Migration, PostMigration, PreMigration};
+        let order =
+            |old_release| Standing { old_release, ..Standing::new(GoOrder::default(), &BTreeMap::new()) }.written();
+        for (what, order, state, expected) in [
+            ("nothing is ordered yet", None, PreMigration, V2_8),
+            ("the order is for new brokers", order(None), PreMigration, V3_5),
+            ("and was removed when it was proved", None, Migration, V3_5),
+            ("it is for old brokers", order(Some(V3_3)), Migration, V3_3),
+            ("none of them can come back", order(Some(V3_3)), PostMigration, V3_5),
+            ("it can't be read", StandingOrder::new("{}"), Migration, V2_8),
+        ] {
+            assert_eq!(Standing::oldest_release_under(order.as_ref(), state), expected, "{what}");
+        }
     }
 
     #[test]

@@ -7,6 +7,7 @@
 //! - [`BrokerConfig::as_combined_node`]: the same for a broker that becomes a controller too;
 //! - [`in_kraft_mode`]: a broker's configuration when controllers are running already and theirs shows how to reach
 //!   them;
+//! - [`BrokerConfig::keep_behaviour_of`]: the lines that stand in for what only old releases do;
 //! - [`needed_at_start`]: dynamic configs that a broker must also have in its file;
 //! - [`refusals`]: why a broker would not start with the result;
 //! - [`list_plugins`]: the classes that it needs for that;
@@ -17,6 +18,7 @@ pub mod changed_defaults;
 mod combined;
 pub mod in_metadata;
 mod oauth;
+mod old_releases;
 mod plugins;
 mod release;
 pub mod removed;

@@ -11,6 +11,7 @@ use metadata_core::id::{NodeId, ProducerId};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{AfterClaim, Expected, KraftLeadership};
 use metadata_core::log::{Append, MetadataLog, RECORDS_PER_BATCH_MAX};
+use metadata_core::producer_ids::ReservedRange;
 use metadata_core::projection::Projection;
 use metadata_core::record::{MetadataRecord, ProducerIdsRecord, VersionedRecord, ZkMigrationState};
 use metadata_core::store::{Claimed, MetadataStore, StoreWriter, SyncReport, Txn};
@@ -264,7 +265,12 @@ impl Shared {
         }
         let overrules = matches!(expected, Expected::LogOverruling(_));
         let base = if overrules { image_at(&*self.log, claimed.position).await? } else { None };
-        let writer = self.zookeeper.writer(claimed).await?;
+        let mut writer = self.zookeeper.writer(claimed).await?;
+        if expected != Expected::Nothing
+            && let Some(range) = writer.reserve_producer_ids(self.log.image().producer_id()).await?
+        {
+            append_at_the_end(&*self.log, leadership.epoch, |_| vec![range.to_record()]).await?;
+        }
         Ok((claimed, Claim { writer: Some(writer), image, base }))
     }
 
@@ -283,6 +289,9 @@ impl Shared {
     /// two producers with the same id can cause lost messages. From here on the log hands out other ids.
     pub(super) async fn leave_out_producer_ids(&self, leadership: KraftLeadership) -> Result<()> {
         let behind_them = |image: &MetadataImage| {
+            if ReservedRange::containing(image.producer_id()).is_some() {
+                return Vec::new();
+            }
             let next = image.producer_id().map_or(0, |next| next.0).saturating_add(PRODUCER_IDS_LEFT_OUT);
             let record = ProducerIdsRecord { next_producer_id: ProducerId(next), ..Default::default() };
             vec![VersionedRecord::new(record, 0)]

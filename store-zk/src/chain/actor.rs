@@ -204,6 +204,10 @@ impl Actor {
                 self.publish();
                 let _ = answer.send(result);
             }
+            Command::ReserveProducerIds { next, answer } => {
+                let result = self.reserve_producer_ids(next).await;
+                let _ = answer.send(result);
+            }
             Command::RemoveGuard { answer } => {
                 let result = self.remove_guard().await;
                 let _ = answer.send(result);

@@ -15,6 +15,7 @@ use metadata_core::store::Survey;
 use tokio::sync::watch;
 
 use super::guard;
+use super::registration::ControllerRegistration;
 use crate::client::{NodeData, OpResult, ReadOutcome, ZkCode, ZkError, ZkOp, ZkRead, ZkSession};
 use crate::error::{malformed, zk_error};
 use crate::project::Settings;
@@ -37,6 +38,7 @@ pub(crate) struct Claimant {
     pub(crate) secure: bool,
     /// Who decides the settings in ZooKeeper, from the copy on. If ZooKeeper does, brokers take us for one of them.
     pub(crate) settings: Settings,
+    pub(crate) registration: ControllerRegistration,
     /// The most that ZooKeeper has confirmed to this quorum.
     pub(crate) watermark: watch::Sender<Option<ZkWatermark>>,
 }
@@ -102,7 +104,9 @@ pub(crate) async fn claim(
         plan.controller_epoch.epoch =
             plan.controller_epoch.epoch.max(confirmed.map_or_else(Default::default, |it| it.epoch));
         let marker = claimed_marker(&claimant, &plan, present, expected, restored);
-        match session.multi(claim_ops(&claimant, &plan, &marker, facts.is_guarded, now)).await {
+        let mut ops = claim_ops(&claimant, &plan, &marker, facts.is_guarded, now);
+        ops.extend(claimant.registration.plan(session, claimant.leadership.id, claimant.secure).await?);
+        match session.multi(ops).await {
             Ok(results) => return Ok(held(&claimant, &plan, marker, &results)),
             // Another client wrote between our reads and the multi, or a late multi of ours moved the marker. The table
             // must decide on the present state; simply repeating the multi would be wrong.

@@ -9,7 +9,7 @@
 //! - [`shared`]: the settings that brokers write too, so that ZooKeeper decides them; [`change`]: how the log's clients
 //!   change them; [`edit`]: such a change of one znode; [`difference`]: the difference between two contents;
 //!   [`held_back`]: what the log can't hold; [`first_configs`]: those of a new topic that a broker has emptied by accident.
-//! - [`producer_ids`]: producer ids that other controllers hand out meanwhile.
+//! - [`producer_ids`]: producer ids that others hand out meanwhile; [`registration`]: the controller in `/brokers/ids`.
 //! - [`newer_states`]: leaders and ISRs that another controller has written; [`guard`]: the child of `/controller`.
 //! - [`writer`]: the chain's handle, which implements [`StoreWriter`](metadata_core::store::StoreWriter).
 //!
@@ -29,6 +29,7 @@ mod left_out;
 mod newer_states;
 mod notifications;
 mod producer_ids;
+mod registration;
 mod settle;
 mod shared;
 mod sync;
@@ -37,6 +38,7 @@ mod writer;
 
 pub(crate) use actor::{ActorOptions, start};
 pub(crate) use held_back::without_held_back;
+pub use registration::ControllerRegistration;
 pub(crate) use shared::settings_of;
 pub(crate) use sync::{actual as actual_znodes, entities};
 pub(crate) use writer::ChainWriter;

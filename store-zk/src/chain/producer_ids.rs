@@ -1,18 +1,57 @@
 //! Producer ids may also be handed out by another controller: one in ZooKeeper mode that does not know yet that it was
 //! deposed checks only the version of the znode (Kafka: `ZkProducerIdManager`). So our block only replaces the block
 //! that we know. If there is another one, the log has to learn of it first.
+//!
+//! Brokers without migration settings may also take ids themselves, at any time. Then the log gets a [`ReservedRange`] instead, and
+//! its blocks are not written.
 
-use metadata_core::error::{Error, ErrorKind};
+use metadata_core::error::{Error, ErrorKind, Result};
+use metadata_core::id::ProducerId;
+use metadata_core::producer_ids::ReservedRange;
 
 use super::actor::{Actor, Tag};
 use super::left_out::Repaired;
-use super::window::failure;
-use crate::client::{ZkCode, ZkError, ZkOp};
-use crate::project::Entity;
+use super::window::{Failure, failure};
+use crate::client::{NodeData, ZkCode, ZkError, ZkOp};
+use crate::error::malformed;
+use crate::project::{Entity, Settings};
 use crate::znode::path;
 use crate::znode::producer_ids::ProducerIdBlock;
 
+/// How often a reservation is tried. It fails if a broker takes a block at the same moment.
+const RESERVATIONS_MAX: u32 = 10;
+
 impl Actor {
+    /// See [`StoreWriter::reserve_producer_ids`](metadata_core::store::StoreWriter::reserve_producer_ids).
+    pub(super) async fn reserve_producer_ids(&mut self, next: Option<ProducerId>) -> Result<Option<ReservedRange>> {
+        let keeps_range = ReservedRange::containing(next).is_some() && !self.is_restored();
+        if keeps_range || self.claimant.settings != Settings::InZooKeeper {
+            return Ok(None);
+        }
+        for _ in 0..RESERVATIONS_MAX {
+            self.barrier().await?;
+            let node = match self.window.session().get_data(path::PRODUCER_IDS).await {
+                Ok(node) => Some(node),
+                Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => None,
+                Err(error) => {
+                    self.settle(failure(error)).await;
+                    continue;
+                }
+            };
+            let (range, op) = plan_reservation(node.as_ref(), next, self.options.secure)?;
+            let marker = self.window.confirmed().marker.clone();
+            self.window.issue(marker, vec![op], Tag { indices: Vec::new(), last: false });
+            self.producer_ids = None;
+            match self.window.next().await {
+                Ok(_) => return Ok(Some(range)),
+                Err(Failure::ForeignWrite { .. }) => drop(self.window.drain().await),
+                Err(failure) => self.settle(failure).await,
+            }
+        }
+        let message = format!("no producer ids were reserved in {RESERVATIONS_MAX} attempts");
+        Err(Error::unknown(ErrorKind::Unavailable, message))
+    }
+
     /// Reads the present block before our first one is written, because its version is unknown until then.
     pub(super) async fn look_at_producer_ids(&mut self) -> Repaired {
         let Some(queued) = self.queue.get(self.cursor.batch).filter(|_| self.producer_ids.is_none()) else {
@@ -72,4 +111,17 @@ impl Actor {
             "a controller in ZooKeeper mode that did not know it was deposed has handed out producer ids; claim ZooKeeper again",
         ));
     }
+}
+
+/// A new range, and the operation that raises the counter in `node` to its end.
+fn plan_reservation(node: Option<&NodeData>, next: Option<ProducerId>, secure: bool) -> Result<(ReservedRange, ZkOp)> {
+    let block = ProducerIdBlock::decode(node.map(|node| &*node.data));
+    let counter = block.map_err(|reason| malformed(reason.at(path::PRODUCER_IDS)))?.map(|block| block.next());
+    let exhausted = || Error::not_applied(ErrorKind::Invalid, format!("{} leaves no producer ids", path::PRODUCER_IDS));
+    let range = ReservedRange::above(counter, next).ok_or_else(exhausted)?;
+    let data = ProducerIdBlock::before(range.end()).ok_or_else(exhausted)?.encode();
+    Ok(match node {
+        Some(node) => (range, ZkOp::set_data(path::PRODUCER_IDS, data, node.stat.version)),
+        None => (range, ZkOp::create(path::PRODUCER_IDS, data, super::acl_of(path::PRODUCER_IDS, secure))),
+    })
 }

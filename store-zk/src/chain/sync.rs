@@ -12,6 +12,7 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::ZkVersion;
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::AfterClaim;
+use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::{ProducerIdsRecord, VersionedRecord};
 use metadata_core::store::SyncReport;
 
@@ -261,8 +262,9 @@ impl Actor {
             if let Some(chain) = done.chain.as_mut() {
                 chain.restored &= !repairs;
             }
-            // From here on the log hands out producer ids, so none may have been handed out since the comparison.
-            let unchanged = self.producer_ids.map(|version| ZkOp::check(path::PRODUCER_IDS, version));
+            // Unless the log has a range of its own, it goes on behind the last block, so that must still be the last.
+            let last_block = self.producer_ids.filter(|_| ReservedRange::containing(image.producer_id()).is_none());
+            let unchanged = last_block.map(|version| ZkOp::check(path::PRODUCER_IDS, version));
             self.write_multi(done, unchanged.into_iter().collect(), sync).await?;
         }
         self.flush().await?;

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::id::Position;
+use metadata_core::id::{Position, ProducerId};
 use metadata_core::image::MetadataImage;
+use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::VersionedRecord;
 use metadata_core::store::{EmptyConfigs, MetadataBatch, Receipt, SharedSettings, StoreWriter, SyncReport};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -24,6 +25,10 @@ pub(crate) enum Command {
         image: Box<MetadataImage>,
         base: Option<Box<MetadataImage>>,
         answer: oneshot::Sender<Result<SyncReport>>,
+    },
+    ReserveProducerIds {
+        next: Option<ProducerId>,
+        answer: oneshot::Sender<Result<Option<ReservedRange>>>,
     },
     RemoveGuard {
         answer: oneshot::Sender<Result<()>>,
@@ -112,6 +117,10 @@ impl StoreWriter for ChainWriter {
     async fn overrule(&mut self, image: &MetadataImage, base: Option<&MetadataImage>) -> Result<SyncReport> {
         let (image, base) = (Box::new(image.clone()), base.cloned().map(Box::new));
         ask(&self.commands, |answer| Command::FullSync { image, base, answer }).await
+    }
+
+    async fn reserve_producer_ids(&mut self, next: Option<ProducerId>) -> Result<Option<ReservedRange>> {
+        ask(&self.commands, |answer| Command::ReserveProducerIds { next, answer }).await
     }
 
     async fn prepare_finalization(&mut self) -> Result<()> {

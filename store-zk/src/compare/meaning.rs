@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use metadata_core::id::{PartitionEpoch, ProducerId};
+use metadata_core::producer_ids::ReservedRange;
 
 use super::CompareContext;
 use crate::project::ExpectedZnode;
@@ -130,7 +131,9 @@ fn says_the_same(
             if context.kafkas.is_some() && begins_there()? == expected {
                 return Ok(true);
             }
+            let ends_range = ReservedRange::containing(expected.map(|end| ProducerId(end.0 - 1))).is_some();
             match found {
+                _ if ends_range => Ok(found >= expected),
                 Some(found) if Some(found) > expected => Err(Meaning::ProducerIdsAhead { found, expected }),
                 _ => Ok(expected == found),
             }

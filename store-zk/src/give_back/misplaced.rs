@@ -11,7 +11,7 @@ use metadata_core::image::MetadataImage;
 use metadata_core::placement::{Placer, start};
 use serde_json::json;
 
-use super::restarts::list_brokers;
+use super::restarts::read_registrations;
 use crate::chain::acl_of;
 use crate::chain::claim::observe;
 use crate::client::{ZkCode, ZkOp};
@@ -68,7 +68,7 @@ impl ZkStore {
         session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the look at new topics", error))?;
         // The epoch comes first, so that the multi fails if another controller has been elected since.
         let observed = observe(&session).await?;
-        let brokers = list_brokers(&reader).await?;
+        let brokers = Vec::from_iter(read_registrations(&reader).await?.into_keys());
         let mut controllers = self.options().quorum.voters();
         controllers.retain(|id| !brokers.contains(id));
         let mut topics = read_new_topics(&reader, image, &controllers).await?;

@@ -23,7 +23,7 @@ use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
 
 use self::partitions::look_at_partitions;
-use self::restarts::{list_brokers, read_registrations};
+use self::restarts::{list_registered_controllers, read_registrations};
 use crate::chain::claim::{Observed, observe, read_decisive};
 use crate::client::{NodeData, ZkCode, ZkError, ZkOp, ZkSession};
 use crate::error::zk_error;
@@ -173,6 +173,14 @@ impl ControllerRole for ZkStore {
             return Ok(());
         }
         let session = self.session().await?;
+        // Not in the same multi, because they may go with their sessions at any moment. A claim that creates another fails that multi.
+        for id in list_registered_controllers(&self.reader().await?).await? {
+            let unclaimed = plan.epoch_zk_version.map(|version| ZkOp::check(path::CONTROLLER_EPOCH, version));
+            match session.multi(unclaimed.into_iter().chain([ZkOp::delete(path::broker(id), None)]).collect()).await {
+                Ok(_) | Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => {}
+                Err(error) => return Err(zk_error("deletion of a controller's entry in /brokers/ids", error)),
+            }
+        }
         session.multi(ops(plan)).await.map(drop).map_err(|error| zk_error("the multi that gives the role back", error))
     }
 
@@ -184,7 +192,7 @@ impl ControllerRole for ZkStore {
             controller: controller.map(|it| (it.id, it.kraft_epoch)),
             epoch: controller_epoch.map(|it| it.epoch),
             marker: marker.is_some(),
-            brokers: list_brokers(&self.reader().await?).await?,
+            brokers: read_registrations(&self.reader().await?).await?.into_keys().collect(),
         })
     }
 

@@ -6,7 +6,9 @@ use metadata_core::error::Result;
 use metadata_core::give_back::BrokerRestart;
 use metadata_core::id::NodeId;
 
+use crate::client::NodeData;
 use crate::read::BulkReader;
+use crate::znode::broker::is_controller;
 use crate::znode::path;
 
 /// For each broker, the transaction that wrote the oldest ISR which it shares with another replica. A sole member does not
@@ -36,17 +38,23 @@ impl SharedIsrs {
     }
 }
 
-/// The brokers in `/brokers/ids`.
-pub(super) async fn list_brokers(reader: &BulkReader) -> Result<Vec<NodeId>> {
+/// The entries in `/brokers/ids`.
+async fn read_entries(reader: &BulkReader) -> Result<impl Iterator<Item = (NodeId, NodeData)>> {
     let names = reader.children(path::BROKER_IDS).await?;
-    Ok(names.iter().filter_map(|name| name.parse().ok()).map(NodeId).collect())
+    let ids: Vec<_> = names.iter().filter_map(|name| name.parse().ok()).map(NodeId).collect();
+    let znodes = reader.nodes_with_stats(ids.iter().map(|id| path::broker(*id)).collect()).await?;
+    Ok(ids.into_iter().zip(znodes).filter_map(|(id, znode)| Some((id, znode?))))
 }
 
-/// The same, each with the transaction in which it registered.
+/// The brokers there, each with the transaction in which it registered.
 pub(super) async fn read_registrations(reader: &BulkReader) -> Result<BTreeMap<NodeId, i64>> {
-    let ids = list_brokers(reader).await?;
-    let znodes = reader.nodes_with_stats(ids.iter().map(|id| path::broker(*id)).collect()).await?;
-    Ok(ids.into_iter().zip(znodes).filter_map(|(id, znode)| Some((id, znode?.stat.czxid))).collect())
+    let brokers = read_entries(reader).await?.filter(|(_, znode)| !is_controller(&znode.data));
+    Ok(brokers.map(|(id, znode)| (id, znode.stat.czxid)).collect())
+}
+
+/// The controllers there.
+pub(super) async fn list_registered_controllers(reader: &BulkReader) -> Result<Vec<NodeId>> {
+    Ok(read_entries(reader).await?.filter(|(_, znode)| is_controller(&znode.data)).map(|(id, _)| id).collect())
 }
 
 #[cfg(test)]

@@ -60,6 +60,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use metadata_core::id::{PartitionEpoch, ZkControllerEpoch};
 use metadata_core::image::{Family, MetadataImage};
+use metadata_core::producer_ids::ReservedRange;
 use metadata_core::store::Unrepresentable;
 
 pub use entity::{Entity, EntityKind};
@@ -213,11 +214,17 @@ pub fn project(before: &MetadataImage, after: &MetadataImage, context: &Projecti
 }
 
 fn project_producer_id(before: &MetadataImage, after: &MetadataImage, planner: &mut Planner<'_>) {
-    if before.producer_id() != after.producer_id() {
+    // ZooKeeper's counter is above a reserved range already, and brokers may have raised it further.
+    if before.producer_id() != after.producer_id() && ReservedRange::containing(before.producer_id()).is_none() {
         planner.set(&Entity::ProducerIds, path::PRODUCER_IDS, producer_id_block(after));
     }
 }
 
 fn producer_id_block(image: &MetadataImage) -> Option<Bytes> {
-    image.producer_id().and_then(ProducerIdBlock::before).map(|block| block.encode())
+    let next = image.producer_id();
+    ReservedRange::containing(next)
+        .map(ReservedRange::end)
+        .or(next)
+        .and_then(ProducerIdBlock::before)
+        .map(|block| block.encode())
 }

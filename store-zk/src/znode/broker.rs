@@ -1,14 +1,17 @@
-//! `/brokers/ids/N`: a running ZooKeeper-mode broker (Kafka: `BrokerIdZNode`). The migration never writes it, and only
-//! reads it to find out which brokers are running.
+//! `/brokers/ids/N`: a running ZooKeeper-mode broker (Kafka: `BrokerIdZNode`). It is read to find out which brokers are
+//! running. For Kafka 2.8 the active controller writes one for itself, with a mark.
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+use kafka_config::SecurityProtocol;
 use metadata_core::brokers::BrokerListener;
 use metadata_core::id::TimestampMs;
+use metadata_core::image::Endpoint;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 
 use super::Malformed;
-use super::json::Object;
+use super::json::{Object, ObjectWriter};
 
 /// A listener of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,6 +100,36 @@ impl BrokerIdZnode {
     }
 }
 
+/// The key that marks the registration of a controller. Kafka ignores it.
+const CONTROLLER_MARK: &str = "zk2kraft.controller";
+
+/// The registration of a controller that stands in for brokers' listeners at these addresses.
+pub(crate) fn encode_controller(relays: &BTreeMap<String, Endpoint>) -> Bytes {
+    let address = |(name, Endpoint { host, port, .. }): (&String, &Endpoint)| match host.contains(':') {
+        true => format!("{name}://[{host}]:{port}"),
+        false => format!("{name}://{host}:{port}"),
+    };
+    let endpoints: Vec<_> = relays.iter().map(address).collect();
+    let protocols =
+        relays.iter().filter_map(|(name, it)| Some((name, SecurityProtocol::of_number(it.security_protocol)?)));
+    let protocols = protocols.fold(ObjectWriter::new(), |map, (name, protocol)| map.string(name, protocol.name()));
+    ObjectWriter::new()
+        .int("version", VERSION_WITH_FEATURES)
+        .strings("endpoints", endpoints.iter().map(String::as_str))
+        .object("listener_security_protocol_map", protocols)
+        .null("host")
+        .int("port", -1)
+        .int("jmx_port", -1)
+        .object("features", ObjectWriter::new())
+        .bool(CONTROLLER_MARK, true)
+        .finish()
+}
+
+/// Whether this is the registration of a controller, and not of a broker.
+pub fn is_controller(data: &[u8]) -> bool {
+    Object::parse(data).is_ok_and(|json| json.has(CONTROLLER_MARK))
+}
+
 impl From<BrokerEndpoint> for (String, BrokerListener) {
     fn from(endpoint: BrokerEndpoint) -> Self {
         let BrokerEndpoint { listener, host, port, security_protocol } = endpoint;
@@ -161,6 +194,14 @@ mod tests {
 
     fn row(listener: &str, host: Option<&str>, port: i32, protocol: &str) -> (String, Option<String>, i32, String) {
         (listener.to_owned(), host.map(str::to_owned), port, protocol.to_owned())
+    }
+
+    #[test]
+    fn a_controllers_registration_is_a_brokers_with_a_mark() {
+        let relay = Endpoint { host: "::1".into(), port: 9092, security_protocol: 3 };
+        let data = encode_controller(&[("INSIDE".to_owned(), relay)].into());
+        assert_eq!(hosts(str::from_utf8(&data).unwrap()), [row("INSIDE", Some("::1"), 9092, "SASL_SSL")]);
+        assert!(is_controller(&data) && !is_controller(br#"{"version":5,"endpoints":[],"jmx_port":-1}"#));
     }
 
     #[test]

@@ -61,13 +61,16 @@ impl TokenZnode {
         })
     }
 
-    /// Encodes it as version 3.
+    /// Encodes it as version 1, the only one that Kafka before 3.3 reads; as version 3 if another user than its owner has requested it.
     pub fn encode(&self) -> Bytes {
         let renewers: Vec<String> = self.renewers.iter().map(|renewer| name::sanitise(renewer)).collect();
-        ObjectWriter::new()
-            .int("version", 3)
-            .string("owner", &name::sanitise(&self.owner))
-            .string("tokenRequester", &name::sanitise(&self.requester))
+        let begin =
+            |version: i32| ObjectWriter::new().int("version", version).string("owner", &name::sanitise(&self.owner));
+        let principals = match self.requester == self.owner {
+            true => begin(1),
+            false => begin(3).string("tokenRequester", &name::sanitise(&self.requester)),
+        };
+        principals
             .strings("renewers", renewers.iter().map(String::as_str))
             .int("issueTimestamp", self.issue_timestamp.0)
             .int("maxTimestamp", self.max_timestamp.0)

@@ -36,7 +36,7 @@ fn log(story: &Story, epoch: i32, drained: Option<Position>) -> OwnLog {
     }
 }
 
-async fn plan(store: &ZkStore, story: &Story, epoch: i32, drained: bool) -> GiveBackPlan {
+pub(crate) async fn plan(store: &ZkStore, story: &Story, epoch: i32, drained: bool) -> GiveBackPlan {
     let at = drained.then(|| story.last().position());
     store.plan_give_back(&log(story, epoch, at), story.last()).await.expect("a plan")
 }

@@ -13,6 +13,7 @@ mod fake_faults;
 mod fake_give_back;
 mod fake_late_topics;
 mod fake_marks;
+mod fake_old_brokers;
 mod fake_passwords;
 mod fake_shared;
 mod fake_writes;

@@ -111,11 +111,16 @@ pub(crate) fn canonical(tree: &BTreeMap<String, Znode>, zk_epoch: i32, secret: &
             // C12: tokens without data are removed.
             ["delegation_token", "tokens", _] if !json.is_null() => {
                 let requester = json.get("tokenRequester").unwrap_or(&json["owner"]);
-                let token = json!({
+                let mut token = json!({
                     "version": 3, "owner": json["owner"], "tokenRequester": requester, "renewers": json["renewers"],
                     "issueTimestamp": json["issueTimestamp"], "maxTimestamp": json["maxTimestamp"],
                     "expiryTimestamp": json["expiryTimestamp"], "tokenId": json["tokenId"],
                 });
+                // The older form, unless that would lose the requester.
+                if *requester == json["owner"] {
+                    token["version"] = json!(1);
+                    token.as_object_mut().expect("an object").remove("tokenRequester");
+                }
                 out.insert(path.clone(), (token, None));
             }
             _ => {}

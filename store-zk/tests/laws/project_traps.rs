@@ -486,7 +486,7 @@ fn equal_entries_with_two_ids_are_one_in_zookeeper() {
 #[test]
 fn tokens_are_announced() {
     let plan = step(&MetadataImage::empty(), [token("abc", "User:a")]);
-    assert!(lines(&plan)[0].starts_with(r#"create /delegation_token/tokens/abc {"version":3,"owner":"User%3Aa""#));
+    assert!(lines(&plan)[0].starts_with(r#"create /delegation_token/tokens/abc {"version":1,"owner":"User%3Aa""#));
     assert_eq!(lines(&plan)[1], "notify abc");
     let before = image([token("abc", "User:a")]);
     let plan = step(&before, [RemoveDelegationTokenRecord { token_id: "abc".into(), ..Default::default() }.into()]);

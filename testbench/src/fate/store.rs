@@ -7,9 +7,11 @@ use std::sync::atomic::Ordering;
 use async_trait::async_trait;
 use metadata_core::brokers::AssignedReplicas;
 use metadata_core::error::Result;
+use metadata_core::id::ProducerId;
 use metadata_core::id::{NodeId, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{Expected, KraftLeadership};
+use metadata_core::producer_ids::ReservedRange;
 use metadata_core::projection::{Comparison, Projection};
 use metadata_core::store::{
     Capability, Claimed, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter, Survey,
@@ -103,6 +105,10 @@ impl StoreWriter for FatedWriter {
         self.fate.enter(Phase::Other);
         self.fate.meet(Step::Sync, When::After);
         synced
+    }
+
+    async fn reserve_producer_ids(&mut self, next: Option<ProducerId>) -> Result<Option<ReservedRange>> {
+        self.inner.reserve_producer_ids(next).await
     }
 
     async fn prepare_finalization(&mut self) -> Result<()> {

@@ -40,6 +40,7 @@ impl Broker {
         run: &Run,
         zookeeper: &ZooKeeper,
         id: i32,
+        release: Release,
         log_dirs: usize,
         more: &Properties,
     ) -> Result<Self, Failure> {
@@ -66,8 +67,11 @@ impl Broker {
             settings,
             java: Vec::new(),
             folder: run.folder.clone(),
-            zookeeper_mode_release: run.lab.kafka(Release::V3_9).await?,
-            kraft_mode_release: run.lab.kafka(if run.quick { Release::V3_9 } else { Release::V4 }).await?,
+            zookeeper_mode_release: run.lab.kafka(release).await?,
+            kraft_mode_release: run
+                .lab
+                .kafka_beside(release, if run.quick && release == Release::V3_9 { release } else { Release::V4 })
+                .await?,
             server: None,
         })
     }
@@ -116,8 +120,14 @@ impl Broker {
         self.launch_release(&self.kraft_mode_release.clone(), Some(self.kraft_mode_file()))
     }
 
-    /// Deletes the metadata log that it has kept in KRaft mode. It fails without one, because the scenario needs it.
+    /// Deletes the metadata log that it has kept in KRaft mode, and the ids of several directories. It fails without a log, because the
+    /// scenario needs it.
     pub(crate) fn forget_metadata(&self) -> Result<(), Failure> {
+        for file in self.log_dirs.iter().filter(|_| self.log_dirs.len() > 1).map(|dir| dir.join("meta.properties")) {
+            let mut properties = Properties::read(&file)?;
+            properties.remove("directory.id");
+            properties.write(&file).map_err(Failure::unwritten(&file))?;
+        }
         let log = self.log_dirs[0].join(controller::PARTITION_DIR);
         std::fs::remove_dir_all(&log).map_err(Failure::unwritten(&log))
     }

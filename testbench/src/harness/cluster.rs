@@ -33,6 +33,7 @@ pub(crate) struct Setup {
     controllers: i32,
     log_dirs: usize,
     has_jmx: bool,
+    release: Option<Release>,
     zookeeper: ZooKeeperRelease,
     broker_settings: Properties,
     controller_settings: Properties,
@@ -47,6 +48,7 @@ impl Setup {
             controllers: 1,
             log_dirs: 1,
             has_jmx: false,
+            release: None,
             zookeeper: ZooKeeperRelease::default(),
             broker_settings,
             controller_settings,
@@ -67,6 +69,11 @@ impl Setup {
     /// Brokers whose counts of requests `check` can read.
     pub(crate) fn with_jmx(self) -> Self {
         Self { has_jmx: true, ..self }
+    }
+
+    /// Brokers of this release, whichever the run has.
+    pub(crate) fn release(self, release: Release) -> Self {
+        Self { release: Some(release), ..self }
     }
 
     /// This release of ZooKeeper.
@@ -114,7 +121,15 @@ impl<'a> Cluster<'a> {
         let zookeeper = ZooKeeper { server: run.lab.zookeeper_with(setup.zookeeper, Vec::new()).await? };
         let mut brokers = Vec::new();
         for id in 0..setup.brokers {
-            let mut broker = Broker::new(run, &zookeeper, id, setup.log_dirs, &setup.broker_settings).await?;
+            let mut broker = Broker::new(
+                run,
+                &zookeeper,
+                id,
+                setup.release.unwrap_or(run.from),
+                setup.log_dirs,
+                &setup.broker_settings,
+            )
+            .await?;
             broker.java.extend(LOCAL_JMX.map(str::to_owned).into_iter().filter(|_| setup.has_jmx));
             brokers.push(broker);
         }

@@ -95,7 +95,7 @@ impl<'a> Machines<'a> {
 
     /// The same with another release than Kafka 4.
     pub(crate) async fn with_release(run: &'a Run, release: Release) -> Result<Self, Failure> {
-        Self::with_installations(run, run.lab.kafka(Release::V3_9).await?, run.lab.kafka(release).await?)
+        Self::with_installations(run, run.lab.kafka(run.from).await?, run.lab.kafka(release).await?)
     }
 
     /// The same with what the brokers run before and afterwards.
@@ -153,8 +153,34 @@ impl<'a> Machines<'a> {
             self.edit_file(usual, &self.run.folder.join(name).display().to_string())?;
         }
         self.edit_file("user = \"kafka\"", &format!("user = \"{}\"", self.run.shell("id -un")?.trim()))?;
+        if self.old.release().needs_agent() {
+            self.edit_file("/opt/zk2kraft-agent", &self.run.folder.join("agent").display().to_string())?;
+        }
         self.edit_file("broker-0.properties", "broker-{id}.properties")?;
         self.edit_file("\n[settings]", &format!("\n{}[settings]", self.commands())).map(drop)
+    }
+
+    /// Chooses the way without the agent. `start_old_broker` starts Kafka 3.9 from now on.
+    pub(crate) async fn use_interim_release(&mut self) -> Result<(), Failure> {
+        self.old = self.run.lab.kafka(Release::V3_9).await?;
+        let (folder, libs) = (self.run.folder.join("kafka-3.9"), self.old.folder().join("lib"));
+        let script = shell_command!(
+            "mkdir {} && cd {} && ln -s {} libs && ln -s {} bin",
+            folder,
+            folder,
+            libs,
+            self.release().join("bin")
+        );
+        self.run.shell(&script.to_string())?;
+        self.edit_file("\nrelease = ", &format!("\ninterim_release = \"{}\"\nrelease = ", folder.display())).map(drop)
+    }
+
+    /// Lets the commands of a verb that was killed end without any effect.
+    pub(crate) async fn drop_waiting_commands(&self) -> Result<(), Failure> {
+        self.waiting().iter().try_for_each(|(.., file)| fs::remove_file(file).map_err(Failure::unwritten(file)))?;
+        // They hold a lock until they have noticed.
+        sleep(Duration::from_secs(1)).await;
+        Ok(())
     }
 
     /// Replaces a text in `zk2kraft.toml`, and returns what the file had before.
@@ -180,8 +206,13 @@ impl<'a> Machines<'a> {
     fn commands(&self) -> String {
         let line = |name| {
             let file = format!("{}/{name}.{{id}}", self.requests().display());
+            let more = match name {
+                "start_broker" => " {agent}",
+                "start_old_broker" => " {interim_release}",
+                _ => "",
+            };
             format!(
-                "{name} = \"echo {{config}} > {file}.new$$ && mv {file}.new$$ {file} && while [ -e {file} ]; do sleep 0.05; done\"\n"
+                "{name} = \"echo {{config}}{more} > {file}.new$$ && mv {file}.new$$ {file} && while [ -e {file} ]; do sleep 0.05; done\"\n"
             )
         };
         format!("[commands]\n{}", COMMANDS.map(line).concat())
@@ -213,13 +244,18 @@ impl<'a> Machines<'a> {
         cluster: &mut impl Brokers,
         command: &str,
         id: usize,
-        config: &Path,
+        arguments: &str,
     ) -> Result<(), Failure> {
+        let config = Path::new(arguments.split_whitespace().next().unwrap_or_default());
+        let new = match arguments.split_once("-javaagent:") {
+            Some((_, jar)) => self.kafka.clone().with_agent(Path::new(jar.trim())),
+            None => self.kafka.clone(),
+        };
         match command {
             "stop_broker" if cluster.is_started(id) => cluster.stop(id).await?,
             "start_broker" | "start_old_broker" if !cluster.is_started(id) => {
                 *self.broker_starts.entry(id).or_default() += 1;
-                cluster.launch(id, if command == "start_broker" { &self.kafka } else { &self.old }, config)?;
+                cluster.launch(id, if command == "start_broker" { &new } else { &self.old }, config)?;
             }
             "start_controller" if self.ours.get_mut(&id).is_none_or(RunningCommand::has_ended) => {
                 self.ours.insert(id, self.operator.spawn(&["controller", &config.display().to_string()])?);
@@ -263,8 +299,8 @@ impl<'a> Machines<'a> {
                 return Ok(None);
             }
             for (command, id, file) in waiting {
-                let config = fs::read_to_string(&file).map_err(Failure::unwritten(&file))?;
-                self.obey(cluster, &command, id, Path::new(config.trim())).await?;
+                let arguments = fs::read_to_string(&file).map_err(Failure::unwritten(&file))?;
+                self.obey(cluster, &command, id, &arguments).await?;
                 fs::remove_file(&file).map_err(Failure::unwritten(&file))?;
             }
             sleep(POLL).await;

@@ -12,6 +12,7 @@ use controller::failure::Failure;
 use serde::Serialize;
 
 use crate::interop::Lab;
+use crate::kafka::Release;
 
 /// The file with every step, every command and its output.
 const TRANSCRIPT: &str = "transcript.log";
@@ -36,6 +37,8 @@ pub(crate) struct Run {
     pub(crate) program: PathBuf,
     /// Whether this is the sample for CI, in which brokers stay with Kafka 3.9.
     pub(crate) quick: bool,
+    /// The release of brokers on ZooKeeper, unless the scenario chooses one.
+    pub(crate) from: Release,
     /// Whether steps are only written into the transcript.
     is_quiet: bool,
     began: Instant,
@@ -56,11 +59,17 @@ impl Run {
             folder,
             program: program.to_owned(),
             quick,
+            from: Release::V3_9,
             is_quiet: false,
             began: Instant::now(),
             commands: Cell::new(0),
             checks: RefCell::default(),
         })
+    }
+
+    /// The same with brokers of another release than 3.9.
+    pub(crate) fn starting_from(self, from: Release) -> Self {
+        Self { from, ..self }
     }
 
     /// Keeps its steps off stderr, because other runs go on beside it.

@@ -73,6 +73,27 @@ impl Lab {
         Ok(kafka.with_options(&self.java))
     }
 
+    /// The release for brokers in KRaft mode in a cluster that comes from `old`: with the agent if they need it.
+    ///
+    /// # Errors
+    /// As for [`Self::kafka`], or the agent refuses that release.
+    pub(crate) async fn kafka_beside(&self, old: Release, release: Release) -> Result<Kafka, Failure> {
+        let (kafka, folder) = (self.kafka(release).await?, self.agent_folder(release));
+        if !old.needs_agent() {
+            return Ok(kafka);
+        }
+        let (libs, jar) = (kafka.folder().join("lib"), folder.join("agent.jar"));
+        if !jar.exists() {
+            blocking("the agent was not built", move || zk2kraft::agent::build(&libs, &folder)).await?;
+        }
+        Ok(kafka.with_agent(&jar))
+    }
+
+    /// Where that agent is built.
+    pub(crate) fn agent_folder(&self, release: Release) -> PathBuf {
+        self.path().join(format!("agent-{release}"))
+    }
+
     /// A new, empty ZooKeeper.
     ///
     /// # Errors

@@ -33,6 +33,8 @@ pub struct Kafka {
     options: Arc<[String]>,
     /// Jars that come after its own on the class path.
     plugins: Arc<[PathBuf]>,
+    /// The option with which its servers get the agent.
+    agent: Option<String>,
 }
 
 impl Kafka {
@@ -50,7 +52,15 @@ impl Kafka {
         )?;
         let jars = maven_jars(&format!("kafka-{release}"), &release.artifacts(), say)?;
         let (class_path, classes) = (class_path(&jars).into(), ClassArchive::beside(&jars));
-        Ok(Self { release, java: java.into(), class_path, classes, options: Arc::default(), plugins: Arc::default() })
+        Ok(Self {
+            release,
+            java: java.into(),
+            class_path,
+            classes,
+            options: Arc::default(),
+            plugins: Arc::default(),
+            agent: None,
+        })
     }
 
     /// The same, with these Java options for all its programs.
@@ -64,6 +74,12 @@ impl Kafka {
     pub(crate) fn with_plugins(self, jars: &[PathBuf]) -> Self {
         let paths = [self.class_path.to_string()].into_iter().chain(jars.iter().map(|it| it.display().to_string()));
         Self { class_path: paths.collect::<Vec<_>>().join(":").into(), plugins: jars.into(), ..self }
+    }
+
+    /// The same, but its servers start with the Java agent in this jar.
+    #[must_use]
+    pub(crate) fn with_agent(self, jar: &Path) -> Self {
+        Self { agent: Some(format!("-javaagent:{}", jar.display())), ..self }
     }
 
     /// The jars that were added to it.
@@ -91,9 +107,9 @@ impl Kafka {
         &self.java
     }
 
-    /// Has a server record its classes, unless it has plug-ins, without which the archive would not fit.
+    /// Has a server record its classes, unless it has plug-ins or the agent, without which the archive would not fit.
     pub(super) fn record_classes(&self) -> Option<Recording> {
-        self.plugins.is_empty().then(|| self.classes.record()).flatten()
+        (self.plugins.is_empty() && self.agent.is_none()).then(|| self.classes.record()).flatten()
     }
 
     /// The Java arguments for a program, with a quick start and a small heap. `options` come last, so that they take
@@ -107,6 +123,7 @@ impl Kafka {
         let quick = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"];
         let mut arguments = self.classes.options();
         arguments.extend_from_slice(&self.options);
+        arguments.extend(self.agent.clone().filter(|_| program == Program::Server));
         arguments.extend(quick.iter().chain(options).chain(&["-cp", &self.class_path, class]).map(|&it| it.to_owned()));
         Ok(arguments)
     }

@@ -7,6 +7,7 @@
 //! - [`agree`] compares it with the output of our `dump-log` for the same file;
 //! - [`partitions`] asks a broker for the leader and the replicas of each partition, and [`quorum_leader`] asks
 //!   controllers for their leader;
+//! - `OffsetLedger` commits offsets, and finds out whether they are still there;
 //! - [`StandIn`] only registers with a controller in place of a broker; those in [`crate::stand_in`] also answer;
 //! - [`KafkaConnection`] sends requests to any server that speaks the protocol.
 
@@ -17,6 +18,7 @@ pub(crate) mod compiler;
 mod dump;
 mod install;
 pub(crate) mod log_dir;
+mod offsets;
 pub(crate) mod packages;
 mod partitions;
 mod quorum;
@@ -28,6 +30,7 @@ mod wire;
 pub use self::dump::{FilePlace, KafkaBatch, KafkaDump, KafkaRecord, RecordText};
 pub use self::install::Kafka;
 pub(crate) use self::install::tail;
+pub(crate) use self::offsets::OffsetLedger;
 pub use self::partitions::{MetadataSeen, PartitionSeen, metadata, partitions};
 pub use self::quorum::{ControllersSecurity, quorum_leader};
 pub use self::release::{Program, Release};

@@ -11,6 +11,24 @@ pub enum Release {
     /// The last release line whose tools use ZooKeeper for everything. Its topics have no ids yet.
     #[value(name = "2.4")]
     V2_4,
+    /// Release lines that Kafka's own controllers can't take to Kafka 4. Only their brokers are used here.
+    #[value(skip)]
+    V2_8,
+    /// See [`Self::V2_8`].
+    #[value(skip)]
+    V3_0,
+    /// See [`Self::V2_8`].
+    #[value(skip)]
+    V3_1,
+    /// See [`Self::V2_8`].
+    #[value(skip)]
+    V3_2,
+    /// See [`Self::V2_8`].
+    #[value(skip)]
+    V3_3,
+    /// See [`Self::V2_8`].
+    #[value(skip)]
+    V3_4,
     /// Earlier release lines that can migrate. Only their brokers and controllers are used here.
     #[value(skip)]
     V3_5,
@@ -26,6 +44,18 @@ pub enum Release {
     /// The last release line that can migrate, in its newest patch version.
     #[value(name = "3.9")]
     V3_9,
+    /// Earlier lines of Kafka 4, with which the agent is tried.
+    #[value(name = "4.0")]
+    V4_0,
+    /// See [`Self::V4_0`].
+    #[value(name = "4.1")]
+    V4_1,
+    /// See [`Self::V4_0`].
+    #[value(name = "4.2")]
+    V4_2,
+    /// See [`Self::V4_0`].
+    #[value(name = "4.3")]
+    V4_3,
     /// The newest release line, which only supports KRaft.
     #[value(name = "4")]
     V4,
@@ -94,6 +124,26 @@ impl Release {
     /// The release lines that can migrate, oldest first.
     pub const WITH_MIGRATION: [Self; 5] = [Self::V3_5, Self::V3_6, Self::V3_7, Self::V3_8, Self::V3_9];
 
+    /// The release lines beside which brokers in KRaft mode need the agent.
+    pub const WITH_AGENT: [Self; 6] = [Self::V2_8, Self::V3_0, Self::V3_1, Self::V3_2, Self::V3_3, Self::V3_4];
+
+    /// Whether it is one of these.
+    pub fn needs_agent(self) -> bool {
+        Self::WITH_AGENT.contains(&self)
+    }
+
+    /// The release with this line, if its brokers can be taken over.
+    ///
+    /// # Errors
+    /// The lines that can.
+    pub fn parse_origin(line: &str) -> Result<Self, String> {
+        let all = [&Self::WITH_AGENT[..], &Self::WITH_MIGRATION].concat();
+        let lines: Vec<_> = all.iter().map(|it| it.line()).collect();
+        all.into_iter()
+            .find(|it| it.line() == line)
+            .ok_or_else(|| format!("only brokers of {} can migrate", lines.join(", ")))
+    }
+
     /// The release line, for example `3.9`.
     pub fn line(self) -> &'static str {
         self.version().rsplit_once('.').map_or(self.version(), |(line, _)| line)
@@ -103,11 +153,21 @@ impl Release {
     pub const fn version(self) -> &'static str {
         match self {
             Self::V2_4 => "2.4.1",
+            Self::V2_8 => "2.8.2",
+            Self::V3_0 => "3.0.2",
+            Self::V3_1 => "3.1.2",
+            Self::V3_2 => "3.2.3",
+            Self::V3_3 => "3.3.2",
+            Self::V3_4 => "3.4.1",
             Self::V3_5 => "3.5.2",
             Self::V3_6 => "3.6.2",
             Self::V3_7 => "3.7.2",
             Self::V3_8 => "3.8.1",
             Self::V3_9 => "3.9.2",
+            Self::V4_0 => "4.0.2",
+            Self::V4_1 => "4.1.2",
+            Self::V4_2 => "4.2.2",
+            Self::V4_3 => "4.3.2",
             Self::V4 => "4.4.0",
         }
     }
@@ -127,11 +187,13 @@ impl Release {
 
     /// The program's main class in this release, or `None` if it does not exist there.
     pub const fn main_class(self, program: Program) -> Option<&'static str> {
-        use Release::{V2_4, V3_5, V3_6, V3_7, V3_8, V3_9, V4};
+        use Release::*;
         Some(match (program, self) {
             (Program::Server, _) => "kafka.Kafka",
             (Program::Storage, V3_5 | V3_6 | V3_7 | V3_8 | V3_9 | V4) => "kafka.tools.StorageTool",
-            (_, V3_5 | V3_6 | V3_7 | V3_8) => return None,
+            (_, V2_8 | V3_0 | V3_1 | V3_2 | V3_3 | V3_4 | V3_5 | V3_6 | V3_7 | V3_8 | V4_0 | V4_1 | V4_2 | V4_3) => {
+                return None;
+            }
             (
                 Program::Storage | Program::Features | Program::Quorum | Program::Cluster | Program::DockerWrapper,
                 V2_4,

@@ -101,7 +101,15 @@ impl World {
             // Only a mutant opens the gate too early.
             let copied = self.log.state() == ZkMigrationState::Migration;
             let early = self.net.is(Mutant::IdsGivenBeforeTheSync) && copied && self.brokers.random.percent(50);
-            if self.brokers.governed || early { self.log_gives_ids(early) } else { self.zookeeper_gives_ids().await? }
+            // Brokers with protocol 2.8 never stop taking ids from ZooKeeper.
+            let is_old = self.writers.is_some()
+                && self.log.state() == ZkMigrationState::Migration
+                && self.brokers.blocks.len().is_multiple_of(2);
+            if (self.brokers.governed && !is_old) || early {
+                self.log_gives_ids(early)
+            } else {
+                self.zookeeper_gives_ids().await?
+            }
         }
         if self.log.state() == ZkMigrationState::Migration {
             self.processes_register();
@@ -116,7 +124,7 @@ impl World {
         }
     }
 
-    /// A ZooKeeper-mode broker takes the next block from the znode, as long as no controller gives out ids.
+    /// A ZooKeeper-mode broker takes the next block from the znode, without any controller.
     async fn zookeeper_gives_ids(&mut self) -> Result<(), String> {
         let node = self.net.zookeeper.node(path::PRODUCER_IDS);
         let last = node.as_ref().and_then(|node| ProducerIdBlock::decode(Some(&node.data)).ok()?);

@@ -4,9 +4,11 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use metadata_core::error::{Error, ErrorKind, Result};
+use metadata_core::id::ProducerId;
 use metadata_core::id::{NodeId, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{Expected, KraftLeadership};
+use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::{MetadataRecord, VersionedRecord};
 use metadata_core::store::{
     Capability, Claimed, EmptyConfigs, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter,
@@ -191,6 +193,10 @@ impl StoreWriter for SimWriter {
             self.watched.net.state().trace.tick("full syncs");
         }
         report
+    }
+
+    async fn reserve_producer_ids(&mut self, next: Option<ProducerId>) -> Result<Option<ReservedRange>> {
+        self.inner.reserve_producer_ids(next).await
     }
 
     async fn prepare_finalization(&mut self) -> Result<()> {

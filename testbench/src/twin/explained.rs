@@ -7,7 +7,7 @@ use super::answers::{CONNECTION_DROPPED, TIMED_OUT};
 use super::difference::{ABSENT, Difference};
 use super::history::{BROKERS, Fault, Stage};
 use super::request::Request;
-use crate::kafka::PartitionSeen;
+use crate::kafka::{PartitionSeen, Release};
 
 /// When a difference was found.
 pub(super) struct Circumstances<'a> {
@@ -19,6 +19,8 @@ pub(super) struct Circumstances<'a> {
     pub(super) partitions: &'a [PartitionSeen],
     /// Whether the brokers have a principal builder that is not Kafka's.
     pub(super) has_builder: bool,
+    /// The reference's release.
+    pub(super) from: Release,
 }
 
 /// The stages in which a difference exists.
@@ -196,6 +198,15 @@ const EXPLANATIONS: &[Explanation] = &[
         },
     },
     Explanation {
+        name: "lists of transactions",
+        period: Period::WithKafka4,
+        text: "Clients can list and describe transactions, which Kafka 2.8 refuses as unsupported.",
+        covers: |it, when| {
+            let is_new = it.subject().starts_with("transaction ") && it.reference == ABSENT;
+            when.from == Release::V2_8 && (is_new || it.question == "cluster: error for transactions")
+        },
+    },
+    Explanation {
         name: "the limit for timestamps",
         period: Period::WithKafka4,
         text: "Topics show the same limits as before, now as settings of the broker, so `kafka-topics.sh --describe` lists them. Its new file [keeps the old default](kafka-4.md#defaults) of \
@@ -203,8 +214,10 @@ const EXPLANATIONS: &[Explanation] = &[
                `log.message.timestamp.difference.max.ms`.",
         covers: |it, _| {
             let limits = ["config message.timestamp.before.max.ms", "config message.timestamp.after.max.ms"];
+            // Releases before 3.6 have neither.
+            let is_new = it.reference == ABSENT && it.migrated.ends_with(" from STATIC_BROKER_CONFIG");
             limits.contains(&it.about())
-                && it.reference.replace("DEFAULT_CONFIG", "STATIC_BROKER_CONFIG") == it.migrated
+                && (is_new || it.reference.replace("DEFAULT_CONFIG", "STATIC_BROKER_CONFIG") == it.migrated)
         },
     },
     Explanation {
@@ -325,6 +338,27 @@ pub(crate) fn differences_as_markdown() -> String {
 mod tests {
     use super::*;
 
+    /// Without a fault, partitions or a principal builder.
+    fn at(stage: Stage, request: Option<&Request>) -> Circumstances<'_> {
+        Circumstances { stage, fault: None, request, partitions: &[], has_builder: false, from: Release::V3_9 }
+    }
+
+    #[test]
+    fn only_a_principal_builder_explains_that_a_user_has_lost_a_right() {
+        let (creation, deletion) = (Request::creation("t", Vec::new()), Request::DeleteGroup { group: "g" });
+        for (stage, request, has_builder, migrated, is_explained) in [
+            (Stage::TAKEN_OVER, &creation, true, "TOPIC_AUTHORIZATION_FAILED", true),
+            (Stage::TAKEN_OVER, &creation, false, "TOPIC_AUTHORIZATION_FAILED", false),
+            (Stage::TAKEN_OVER, &creation, true, TIMED_OUT, false),
+            (Stage::TAKEN_OVER, &deletion, true, "GROUP_AUTHORIZATION_FAILED", false),
+            (Stage::Finalized, &creation, true, "TOPIC_AUTHORIZATION_FAILED", false),
+        ] {
+            let difference = Difference::between("Java", "topic t: answer", ["OK", migrated]).unwrap();
+            let explained = explain(&difference, &Circumstances { has_builder, ..at(stage, Some(request)) });
+            assert_eq!(explained.is_some(), is_explained, "{stage:?}, {request:?}: {difference}");
+        }
+    }
+
     #[test]
     fn an_explanation_covers_no_more_than_it_says() {
         let creation = Request::creation("t", Vec::new());
@@ -363,13 +397,7 @@ mod tests {
             let request = question.ends_with("answer").then_some(&creation);
             let explained = explain(
                 &difference,
-                &Circumstances {
-                    stage,
-                    fault: has_fault.then_some(Fault::Killed),
-                    request,
-                    partitions: &[],
-                    has_builder: false,
-                },
+                &Circumstances { fault: has_fault.then_some(Fault::Killed), ..at(stage, request) },
             );
             assert_eq!(explained.is_some(), is_explained, "{stage:?}: {difference}");
         }
@@ -386,13 +414,7 @@ mod tests {
             let (name, key) = ("t".to_owned(), "no.such.config");
             let request = Request::AlterConfig { resource: "TOPIC", name, operation, key, value: Some("1") };
             let difference = Difference::between("Java", "topic t: answer", answers).unwrap();
-            let circumstances = Circumstances {
-                stage: Stage::Upgraded,
-                fault: None,
-                request: Some(&request),
-                partitions: &[],
-                has_builder: false,
-            };
+            let circumstances = at(Stage::Upgraded, Some(&request));
             assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{operation}: {difference}");
         }
     }
@@ -411,13 +433,7 @@ mod tests {
         ] {
             let question = format!("topic {topic}: messages of partition 0");
             let difference = Difference::between("Java", &question, ["[1, 2]", migrated]).unwrap();
-            let circumstances = Circumstances {
-                stage,
-                fault: Some(fault),
-                request: Some(&request),
-                partitions: &[],
-                has_builder: false,
-            };
+            let circumstances = Circumstances { fault: Some(fault), ..at(stage, Some(&request)) };
             assert_eq!(
                 explain(&difference, &circumstances).is_some(),
                 is_explained,
@@ -442,8 +458,7 @@ mod tests {
                 replicas,
                 isr: Vec::new(),
             });
-            let circumstances =
-                Circumstances { stage, fault: None, request: Some(&request), partitions, has_builder: false };
+            let circumstances = Circumstances { partitions, ..at(stage, Some(&request)) };
             assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{stage:?}: {partitions:?}");
         }
     }
@@ -453,13 +468,7 @@ mod tests {
         let difference = Difference::between("Java", "topic t: answer", ["REASSIGNMENT_IN_PROGRESS", "OK"]).unwrap();
         let addition = Request::AddPartitions { topic: "t".to_owned(), total: 2, assignment: Vec::new() };
         for (request, is_explained) in [(addition, true), (Request::creation("t", Vec::new()), false)] {
-            let circumstances = Circumstances {
-                stage: Stage::TAKEN_OVER,
-                fault: None,
-                request: Some(&request),
-                partitions: &[],
-                has_builder: false,
-            };
+            let circumstances = at(Stage::TAKEN_OVER, Some(&request));
             assert_eq!(explain(&difference, &circumstances).is_some(), is_explained, "{request:?}");
         }
     }

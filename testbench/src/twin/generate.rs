@@ -6,6 +6,7 @@ use super::history::{BROKERS, Fault, History, Incident, Stage, Step};
 use super::request::{Assignment, Client, PASSWORD, Request, User};
 use super::settings::BrokerSettings;
 use crate::interop::Shape;
+use crate::kafka::Release;
 use crate::seed::Random;
 
 /// Configs of topics, of which the last three are invalid.
@@ -56,8 +57,9 @@ const ALL_KINDS: u32 = 100;
 const GROUPS: [&str; 2] = ["billing", "audit"];
 const TRANSACTIONAL_IDS: [&str; 2] = ["payments", "refunds"];
 
-pub(super) fn generate_history(seed: u64, shapes: &[Shape], quick: bool) -> History {
-    let settings = BrokerSettings::draw(seed, shapes);
+pub(super) fn generate_history(seed: u64, shapes: &[Shape], quick: bool, from: Release) -> History {
+    let mut settings = BrokerSettings::draw(seed, shapes);
+    settings.uses_migration_settings &= !from.needs_agent();
     let mut generator = Generator {
         random: Random::of(seed, "steps", 0),
         settings: &settings,
@@ -428,8 +430,14 @@ mod on_files {
     #[test]
     fn a_seed_determines_its_history() {
         let shapes = shapes().unwrap();
-        assert_eq!(generate_history(1, &shapes, false), generate_history(1, &shapes, false));
-        assert_ne!(generate_history(1, &shapes, false).steps, generate_history(2, &shapes, false).steps);
+        assert_eq!(
+            generate_history(1, &shapes, false, Release::V3_9),
+            generate_history(1, &shapes, false, Release::V3_9)
+        );
+        assert_ne!(
+            generate_history(1, &shapes, false, Release::V3_9).steps,
+            generate_history(2, &shapes, false, Release::V3_9).steps
+        );
     }
 
     #[test]
@@ -437,7 +445,7 @@ mod on_files {
         let (shapes, mut kinds) = (shapes().unwrap(), BTreeSet::new());
         for seed in 1..=50 {
             let mut stage = Stage::ZooKeeper;
-            for (_, step) in generate_history(seed, &shapes, false).steps {
+            for (_, step) in generate_history(seed, &shapes, false, Release::V3_9).steps {
                 kinds.insert(step.kind());
                 stage = match step {
                     Step::Advance => stage.next(),

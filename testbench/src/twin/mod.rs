@@ -39,6 +39,7 @@ use self::pair::{Pair, Stop};
 use self::report::{FailedHistory, Tally, TwinReport};
 use crate::harness::Run;
 use crate::interop::{Lab, shapes};
+use crate::kafka::Release;
 
 /// The options of `cargo xtask twin`.
 pub(crate) struct TwinOptions {
@@ -50,6 +51,8 @@ pub(crate) struct TwinOptions {
     /// How often the first failed history may be replayed to shrink it.
     pub(crate) replays_max: usize,
     pub(crate) quick: bool,
+    /// The release of the brokers on ZooKeeper.
+    pub(crate) from: Release,
     pub(crate) program: PathBuf,
 }
 
@@ -59,7 +62,7 @@ pub(crate) struct TwinOptions {
 /// A step does not exist, or a client or a release of Kafka can't be had. What goes wrong within a history is in the report.
 pub(crate) async fn run(options: &TwinOptions, shell: &Shell) -> Result<TwinReport, Failure> {
     let shapes = shapes()?;
-    let generate = |seed| generate::generate_history(seed, &shapes, options.quick);
+    let generate = |seed| generate::generate_history(seed, &shapes, options.quick, options.from);
     let count = generate(options.first_seed).steps.len();
     if let Some(unknown) = options.steps.iter().flatten().find(|number| !(1..=count).contains(*number)) {
         return Err(Failure::usage(format!("this history has no step {unknown}, only 1 to {count}"))
@@ -98,8 +101,8 @@ pub(crate) async fn run(options: &TwinOptions, shell: &Shell) -> Result<TwinRepo
 ///
 /// # Errors
 /// `testbench/configurations` can't be read.
-pub(crate) fn describe_history(seed: u64, quick: bool) -> Result<Vec<String>, Failure> {
-    let History { settings, steps, .. } = generate::generate_history(seed, &shapes()?, quick);
+pub(crate) fn describe_history(seed: u64, quick: bool, from: Release) -> Result<Vec<String>, Failure> {
+    let History { settings, steps, .. } = generate::generate_history(seed, &shapes()?, quick, from);
     let lines = settings.lines.iter().map(|(key, value)| format!("{key}={value}"));
     let head = format!(
         "configuration: {}; access control: {}; racks: {}; migration settings: {}; banned host: {}; ACL with a host: {}; \
@@ -132,8 +135,10 @@ struct Twin<'a> {
 
 impl Twin<'_> {
     async fn play(&self, history: &History) -> Result<(Tally, Option<FailedHistory>), Failure> {
-        let TwinOptions { program, quick, .. } = self.options;
-        let start = |name| Ok::<_, Failure>(Run::new(Lab::new(self.shell)?, name, program, *quick)?.quiet());
+        let TwinOptions { program, quick, from, .. } = self.options;
+        let start = |name| {
+            Ok::<_, Failure>(Run::new(Lab::new(self.shell)?, name, program, *quick)?.starting_from(*from).quiet())
+        };
         let runs = [start("reference")?, start("migrated")?];
         let (mut tally, mut step) = (Tally::default(), 0);
         let played = async {
@@ -161,5 +166,6 @@ impl Twin<'_> {
 fn replay_command(history: &History, options: &TwinOptions) -> String {
     let numbers: Vec<_> = history.steps.iter().map(|(number, _)| number.to_string()).collect();
     let steps = if history.is_whole { String::new() } else { format!(" --steps {}", numbers.join(",")) };
-    format!("cargo xtask twin --seed {}{steps}{}", history.seed, if options.quick { " --quick" } else { "" })
+    let from = if options.from == Release::V3_9 { String::new() } else { format!(" --from {}", options.from.line()) };
+    format!("cargo xtask twin{from} --seed {}{steps}{}", history.seed, if options.quick { " --quick" } else { "" })
 }

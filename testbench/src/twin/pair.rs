@@ -264,6 +264,7 @@ impl<'a> Pair<'a> {
             request,
             partitions: &self.partitions,
             has_builder: self.has_builder,
+            from: self.reference.cluster.run.from,
         };
         let mut names = BTreeSet::new();
         differences.retain(|it| !self.diverged.contains(it.subject()) && !it.is_inherited_from(&self.diverged_configs));

@@ -38,6 +38,10 @@ struct ScenarioArgs {
     /// Test this build of zk2kraft, for example one from before a fix [default: the present one]
     #[arg(long, value_name = "PATH")]
     program: Option<PathBuf>,
+
+    /// The release of brokers on ZooKeeper, 2.8 to 3.4 or 3.9. Scenarios with migration settings need 3.9 [default: 3.9]
+    #[arg(long, value_name = "RELEASE", value_parser = Release::parse_origin)]
+    from: Option<Release>,
 }
 
 #[derive(Subcommand)]
@@ -128,18 +132,22 @@ struct OnlineArgs {
     #[arg(long)]
     outages: bool,
 
-    /// Roll back to ZooKeeper from this phase
+    /// Roll back to ZooKeeper from this phase, and take over again. With a protocol before 3.5 that second migration goes to its end
     #[arg(long, value_name = "PHASE", value_parser = with_a_way_back)]
     rollback_at: Option<Phase>,
 
     /// The release of Apache Kafka whose controllers replace ours at the end
-    #[arg(long, value_name = "RELEASE", default_value = "4", value_parser = takes_over, conflicts_with = "rollback_at")]
+    #[arg(long, value_name = "RELEASE", default_value = "4", value_parser = takes_over)]
     to: Release,
 
-    /// The release of the brokers, 3.5 to 3.9, and of Kafka's own controllers. With ours it needs --one-restart, which
-    /// upgrades earlier brokers to 3.9, if not to Kafka 4
-    #[arg(long, value_name = "RELEASE", default_value = "3.9", value_parser = can_migrate)]
+    /// The release of the brokers, 2.8 to 3.9. From 3.5 on it is that of Kafka's own controllers too, and with ours it needs --one-restart, which
+    /// upgrades earlier brokers to 3.9, if not to Kafka 4. Before 3.5 ours restart each broker once, into the release of --to
+    #[arg(long, value_name = "RELEASE", default_value = "3.9", value_parser = Release::parse_origin)]
     from: Release,
+
+    /// Their inter.broker.protocol.version, if it is older than their release
+    #[arg(long, value_name = "RELEASE", value_parser = Release::parse_origin)]
+    protocol: Option<Release>,
 
     /// The release of ZooKeeper: 3.4, 3.5, 3.6, 3.8 or 3.9
     #[arg(long, value_name = "RELEASE", default_value = "3.8")]
@@ -157,8 +165,9 @@ struct OnlineArgs {
     #[arg(long, value_name = "N", default_value_t = 0, requires = "one_restart", conflicts_with = "compare")]
     trials: u32,
 
-    /// For comparison, also migrate through migration mode, with our controllers and with Kafka's own
-    #[arg(long, requires = "one_restart", conflicts_with_all = ["rollback_at", "from"])]
+    /// For comparison, also migrate through migration mode, with our controllers and with Kafka's own; from a release before 3.5
+    /// only with Kafka's own, after the upgrades that they need
+    #[arg(long, conflicts_with = "rollback_at")]
     compare: bool,
 
     /// Use TLS between controllers and from brokers to controllers, and with our controllers also between brokers
@@ -182,15 +191,9 @@ struct OnlineArgs {
     repeat: u32,
 }
 
-fn can_migrate(text: &str) -> Result<Release, String> {
-    let release = Release::WITH_MIGRATION.into_iter().find(|release| release.line() == text);
-    release
-        .ok_or_else(|| format!("only brokers of {} can migrate", Release::WITH_MIGRATION.map(Release::line).join(", ")))
-}
-
 fn takes_over(text: &str) -> Result<Release, String> {
     let release = <Release as clap::ValueEnum>::from_str(text, false).ok().filter(|release| *release != Release::V2_4);
-    release.ok_or_else(|| "only 3.9 and 4 can take over".to_owned())
+    release.ok_or_else(|| "only 3.9, 4.0 to 4.3, and 4 can take over".to_owned())
 }
 
 fn with_a_way_back(text: &str) -> Result<Phase, String> {
@@ -237,6 +240,10 @@ impl OnlineArgs {
     fn check(&self) -> Result<(), Failure> {
         let only_kafkas = self.controllers.iter().all(|whose| *whose == Whose::Kafkas);
         match (self.from, self.one_restart) {
+            (from, _) if from.needs_agent() => Ok(()),
+            (from, one_restart) if self.compare && !(from == Release::V3_9 && one_restart) => {
+                Err(Failure::usage("--compare needs --one-restart with brokers of 3.9, or brokers before 3.5"))
+            }
             (Release::V3_9, _) | (_, true) => Ok(()),
             (Release::V3_5, false) if only_kafkas => {
                 Err(Failure::usage("controllers of Kafka 3.5 don't report when they dual-write: choose 3.6 or later"))
@@ -255,6 +262,7 @@ impl OnlineArgs {
             rollback_at,
             to,
             from,
+            protocol,
             zookeeper,
             straight_to_4,
             one_restart,
@@ -265,7 +273,7 @@ impl OnlineArgs {
             franz_go,
             ..
         } = *self;
-        let whose = if self.compare { COMPARED.as_slice() } else { &self.controllers };
+        let whose = if self.compare { &COMPARED[usize::from(from.needs_agent())..] } else { &self.controllers };
         let once = whose.iter().enumerate().map(move |(number, &whose)| OnlineOptions {
             whose,
             kill_leaders,
@@ -274,9 +282,14 @@ impl OnlineArgs {
             rollback_at,
             to,
             from,
+            protocol: protocol.unwrap_or(from),
             zookeeper,
             straight_to_4: straight_to_4 && whose == Whose::Ours,
-            one_restart: one_restart && !(self.compare && number > 0),
+            one_restart: if from.needs_agent() {
+                whose == Whose::Ours
+            } else {
+                one_restart && !(self.compare && number > 0)
+            },
             trials,
             tls,
             login,
@@ -330,7 +343,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
             | Command::Kinds(chosen)
             | Command::Faults(chosen)
             | Command::Hostile(chosen),
-        ) => ScenarioOptions { names: chosen.names.clone(), program: chosen.program.clone() },
+        ) => ScenarioOptions { names: chosen.names.clone(), program: chosen.program.clone(), from: chosen.from },
         _ => ScenarioOptions::default(),
     };
     args.parts().into_iter().try_for_each(|part| part.check(&scenarios))?;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use controller::failure::Failure;
 use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, fields_of};
 
+use crate::kafka::Release;
 use crate::twin::{self, TwinOptions};
 
 #[derive(clap::Args)]
@@ -28,6 +29,9 @@ pub(crate) struct Args {
     /// Short histories, which stay with Kafka 3.9 and end with `finalize`
     #[arg(long)]
     quick: bool,
+    /// The release of the brokers on ZooKeeper: 2.8 to 3.4, or 3.9
+    #[arg(long, value_name = "RELEASE", default_value = "3.9", value_parser = Release::parse_origin)]
+    from: Release,
     /// Print the brokers' settings and the numbered steps of the history, and run nothing
     #[arg(long, requires = "seed", conflicts_with_all = ["histories", "steps"])]
     list: bool,
@@ -37,9 +41,9 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let Args { seed, histories, jobs, steps, shrink, quick, list, program } = args;
+    let Args { seed, histories, jobs, steps, shrink, quick, from, list, program } = args;
     if let Some(seed) = seed.filter(|_| list) {
-        let lines = twin::describe_history(seed, quick)?;
+        let lines = twin::describe_history(seed, quick, from)?;
         return Ok(lines.iter().fold(Outcome::done(), Outcome::say).field("lines", lines));
     }
     let program = crate::own::tested_program(program.as_deref())?;
@@ -51,6 +55,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         steps: Some(steps).filter(|steps| !steps.is_empty()),
         replays_max: shrink,
         quick,
+        from,
         program,
     };
     let report = Interrupt::listen()?.unless_requested(twin::run(&options, shell)).await?;

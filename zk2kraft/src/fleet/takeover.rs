@@ -45,7 +45,17 @@ pub(crate) fn describe_warnings(report: &GoReport) -> impl Iterator<Item = Strin
     let listeners = report.without_controller.iter().map(|listener| {
         format!("clients at {listener} won't be able to create or delete topics until a broker runs in KRaft mode: see zk2kraft.relay.* in docs/cli/controller.md")
     });
-    report.out_of_step.iter().cloned().chain(left_out).chain(listeners).map(|why| format!("WARNING: {why}"))
+    let agent = report.old_release.map(|release| {
+        format!("beside {release}, brokers in KRaft mode need a Java agent until the migration is finalized: see docs/old-releases.md")
+    });
+    report
+        .out_of_step
+        .iter()
+        .cloned()
+        .chain(left_out)
+        .chain(listeners)
+        .chain(agent)
+        .map(|why| format!("WARNING: {why}"))
 }
 
 /// The leader, if one other than `before` is elected in time.

@@ -11,14 +11,17 @@ use kafka_config::kraft_mode::{
     KafkaRelease, PluginClass, allowed_urls_option, list_appenders, list_login_modules, list_plugins,
 };
 use kafka_config::{BrokerConfig, Properties, list_variables};
+use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use store_kraft::log::BrokerDir;
 
-use super::broker_service::{DROP_IN, find_obstacle, find_overridden_keys, make_drop_in};
+use super::broker_service::{DROP_IN, find_obstacle, find_overridden_keys, find_start_script, make_drop_in};
 use super::counters::{BrokerCounters, read_metrics};
 use super::inspection::{add_report, ask_kafka, describe_failure, load_classes, try_ports};
 use super::log_listing::read_log_directory;
+use super::old_release::build_agent;
+use crate::agent::JAR;
 use crate::machine::{Machine, Script, ScriptOutput, encode, is_plain};
 use crate::restart::disks::{Disks, describe_leftover_log, has_migration_settings};
 use crate::setup::{BrokerMachine, FILE_NAME, MigrationFile, Placeholders};
@@ -30,11 +33,15 @@ const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
 
 /// A broker, as its machine showed it when it was read.
 pub(crate) struct BrokerHost<'a> {
-    file: &'a MigrationFile,
+    pub(super) file: &'a MigrationFile,
     pub(crate) id: NodeId,
-    found: BrokerMachine,
-    /// What has its service start the new release; empty without systemd.
-    drop_in: String,
+    pub(super) found: BrokerMachine,
+    /// The text of its service; empty without systemd.
+    pub(super) unit: String,
+    /// Whether it needs the Java agent in KRaft mode.
+    needs_agent: bool,
+    /// Whether its restart into the interim release was begun.
+    pub(crate) is_upgrade_begun: bool,
     /// Why its service would not start it with the new file and release.
     obstacle: Option<String>,
     /// Whether its command line or its service allows the addresses of an OAuth provider.
@@ -64,22 +71,43 @@ impl<'a> BrokerHost<'a> {
                 .next("if brokers share a machine, write {id} for their ids in brokers.config")
                 .next(elsewhere));
         }
-        let mut broker =
-            Self { file, id, found, drop_in: String::new(), obstacle: None, has_allowed_urls: false, kept: None };
+        let mut broker = Self {
+            file,
+            id,
+            found,
+            unit: String::new(),
+            needs_agent: false,
+            is_upgrade_begun: false,
+            obstacle: None,
+            has_allowed_urls: false,
+            kept: None,
+        };
         let output = broker.found.machine.run(&broker.script().then(shell_command!("read_service"))).await?;
         let kept = output.bytes("kept").map(Properties::from_latin1).transpose()?;
         broker.kept = kept.map(|written| BrokerConfig::with_files(written, &broker.found.referenced));
+        broker.is_upgrade_begun = output.has("before-upgrade");
         let command_line = broker.found.process.as_ref().map_or("", |it| &it.command_line);
         broker.has_allowed_urls =
             [command_line, &output.text("unit")].iter().any(|it| it.contains("oauthbearer.allowed.urls="));
         if file.commands.start_broker.is_none() {
-            broker.drop_in = broker.derive_drop_in(&output)?;
+            broker.unit = broker.read_unit(&output)?;
             broker.obstacle = find_obstacle(&output.text("unit"), &broker.found.config_path);
         }
         Ok(broker)
     }
 
-    fn derive_drop_in(&self, output: &ScriptOutput) -> Result<String, Failure> {
+    /// The same broker, which in KRaft mode is started with the agent or without it.
+    pub(crate) fn with_agent(self, needs_agent: bool) -> Self {
+        Self { needs_agent, ..self }
+    }
+
+    /// What has its service start the new release; empty without systemd. The agent's folder has a start script too.
+    pub(super) fn derive_drop_in(&self, with_agent: bool) -> String {
+        let agent = self.file.brokers.agent_of(self.id).filter(|_| with_agent);
+        make_drop_in(&self.unit, agent.as_ref().unwrap_or(&self.file.brokers.release)).unwrap_or_default()
+    }
+
+    fn read_unit(&self, output: &ScriptOutput) -> Result<String, Failure> {
         let refusal = |why: String| {
             Failure::failed(format!("it is not known how to restart broker {}", self.id)).why(why).next(format!(
                 "name its systemd service in brokers.service of {FILE_NAME}, or add commands that stop and start it: see docs/cli/migrate.md"
@@ -92,7 +120,8 @@ impl<'a> BrokerHost<'a> {
         if output.has("cgroup") && !output.text("cgroup").contains(&format!("/{service}")) {
             return Err(refusal(format!("it was not started by the service {service}")));
         }
-        make_drop_in(&output.text("unit"), &self.file.brokers.release)
+        Some(output.text("unit"))
+            .filter(|unit| find_start_script(unit).is_some())
             .ok_or_else(|| refusal(format!("ExecStart of {service} does not name kafka-server-start.sh")))
     }
 
@@ -131,11 +160,12 @@ impl<'a> BrokerHost<'a> {
         own.or_else(|| self.log_dirs().into_iter().next()).unwrap_or_default().join(PARTITION_DIR)
     }
 
-    fn script(&self) -> Script {
+    pub(super) fn script(&self) -> Script {
         let service = self.service().unwrap_or_default();
         Script::new(FUNCTIONS)
             .with("config", &self.found.config_path)
             .with("release", &self.file.brokers.release)
+            .with("agent", self.file.brokers.agent_of(self.id).unwrap_or_default())
             .with("log_dir", self.log_dirs().into_iter().next().unwrap_or_default())
             .with("pid", self.found.process.as_ref().map(|it| it.pid.to_string()).unwrap_or_default())
             .with("drop_in", format!("/etc/systemd/system/{service}.d/{DROP_IN}"))
@@ -143,17 +173,19 @@ impl<'a> BrokerHost<'a> {
     }
 
     /// With the commands that stop the broker, and start it: by `start`, or else by systemd.
-    fn script_with_commands(&self, start: Option<&String>) -> Script {
+    pub(super) fn script_with_commands(&self, start: Option<&String>) -> Script {
         let values = Placeholders { file: self.file, id: self.id, config: &self.found.config_path };
         let service = self.service().unwrap_or_default();
         let stop = self.file.commands.stop_broker.as_ref();
+        let agent = self.file.brokers.agent_of(self.id).filter(|_| self.needs_agent);
+        let option = agent.map(|folder| format!("-javaagent:{folder}/{JAR}")).unwrap_or_default();
         self.script()
             .with("stop", stop.map_or_else(|| format!("systemctl stop {service}"), |it| values.insert(it)))
             .with(
                 "start",
                 start.map_or_else(
                     || format!("systemctl reset-failed {service}; systemctl start {service}"),
-                    |it| values.insert(it),
+                    |it| values.insert(it).replace("{agent}", &option),
                 ),
             )
     }
@@ -193,6 +225,9 @@ impl<'a> BrokerHost<'a> {
                 variables.iter().fold(script, |script, name| script.then(shell_command!("pass_variable {}", name)));
             script = script.then(ask_kafka(&self.config().without_new_secrets(new))).then(load_classes(&classes));
         }
+        if self.needs_agent {
+            script = script.then(build_agent());
+        }
         let runs_on_zookeeper = self.is_running() && self.config().get("process.roles").is_none();
         if runs_on_zookeeper {
             script = script.then(read_metrics());
@@ -214,6 +249,7 @@ impl<'a> BrokerHost<'a> {
         // Without the release's tools nothing can be read, and that has its own finding.
         let has_tools =
             !facts.faults.iter().any(|it| matches!(it, MachineFault::NoRelease | MachineFault::ReleaseDoesNotRun(_)));
+        facts.faults.extend(self.judge_agent(&output).filter(|_| self.needs_agent && has_tools));
         facts.requests = (runs_on_zookeeper && has_tools).then(|| BrokerCounters::of(&output).map(|it| it.requests));
         let is_4 = facts.release.as_ref().is_some_and(|it| it.parse().is_ok_and(KafkaRelease::is_4));
         facts.faults.extend(new.into_iter().flat_map(|new| self.judge_command_line(new, is_4)));
@@ -237,7 +273,7 @@ impl<'a> BrokerHost<'a> {
     }
 
     /// The classes that the broker will load: those in its new file, and in the files on its command line, which stays as it is.
-    async fn list_classes(&self, new: &Properties, facts: &mut MachineFacts) -> BTreeSet<PluginClass> {
+    pub(super) async fn list_classes(&self, new: &Properties, facts: &mut MachineFacts) -> BTreeSet<PluginClass> {
         let logging = match &facts.logging_file {
             Some(LoggingFile::Named(path)) if !path.ends_with(".xml") => self.found.read_properties(path).await,
             _ => Ok(Properties::new()),
@@ -270,7 +306,8 @@ impl<'a> BrokerHost<'a> {
         let Some(process) = &self.found.process else { return Vec::new() };
         let overridden = process.overrides.iter().filter(|(key, value)| new.get(key) != Some(value.as_str()));
         // The service may have been changed since the broker was started.
-        let added = find_overridden_keys(&self.drop_in).filter(|key| process.overrides.iter().all(|(it, _)| it != key));
+        let drop_in = self.derive_drop_in(false);
+        let added = find_overridden_keys(&drop_in).filter(|key| process.overrides.iter().all(|(it, _)| it != key));
         let option =
             allowed_urls_option(new).filter(|_| is_4 && !self.has_allowed_urls).map(MachineFault::MissingOption);
         let keys = overridden.map(|(key, _)| key.as_str()).chain(added);
@@ -293,8 +330,19 @@ impl<'a> BrokerHost<'a> {
     /// # Errors
     /// The machine can't be reached, or a command fails.
     pub(crate) async fn restart_in_kraft_mode(&self, new: &Properties) -> Result<(), Failure> {
-        let call = shell_command!("restart_in_kraft_mode {} {}", encode(new.text()), encode(&self.drop_in));
-        let script = self.script_with_commands(self.file.commands.start_broker.as_ref()).then(call);
+        let call = shell_command!(
+            "restart_in_kraft_mode {} {}",
+            encode(new.text()),
+            encode(self.derive_drop_in(self.needs_agent))
+        );
+        let mut script = self.script_with_commands(self.file.commands.start_broker.as_ref());
+        if self.needs_agent {
+            script = script
+                .then(shell_command!("find_user; find_java"))
+                .then(build_agent())
+                .then(shell_command!("install_agent"));
+        }
+        let script = script.then(call);
         self.found.machine.run_to_end(&script).await.map(drop).map_err(|failure| {
             failure
                 .while_doing(format!("broker {} was not restarted", self.id))
@@ -324,7 +372,8 @@ impl<'a> BrokerHost<'a> {
     /// # Errors
     /// The machine can't be reached, or a command fails.
     pub(crate) async fn return_to_zookeeper_mode(&self) -> Result<(), Failure> {
-        let call = shell_command!("return_to_zookeeper_mode {}", self.metadata_log());
+        let dirs: ShellCommand = self.log_dirs().iter().map(|dir| shell_command!(" {}", dir.join(""))).collect();
+        let call = shell_command!("return_to_zookeeper_mode {}{}", self.metadata_log(), dirs);
         let script = self.script_with_commands(self.file.commands.start_old_broker.as_ref()).then(call);
         self.found.machine.run_to_end(&script).await.map(drop).map_err(|failure| {
             failure
@@ -399,6 +448,52 @@ mod on_files {
     }
 
     #[tokio::test]
+    async fn only_an_old_release_is_not_returned_to_beside_a_replica_that_was_set_aside() {
+        for (replica, agent, is_refused) in
+            [("a-0.ID-stray", ".", true), ("a-0.ID-stray", "none", false), ("stray-0", ".", false)]
+        {
+            let folder = tempfile::tempdir().unwrap();
+            fs::create_dir(folder.path().join(replica)).unwrap();
+            let script = Script::new(FUNCTIONS).with("agent", folder.path().join(agent));
+            let ran = Machine::new("env", "b1")
+                .unwrap()
+                .run(&script.then(shell_command!("refuse_strays {}", folder.path())))
+                .await;
+            assert_eq!(
+                ran.is_err_and(|failure| failure.reasons().concat().contains(replica)),
+                is_refused,
+                "{replica}, {agent}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_way_back_leaves_the_same_meta_properties_on_every_disk() {
+        let folder = tempfile::tempdir().unwrap();
+        let disks = ["a", "b"].map(|name| folder.path().join(name));
+        for disk in &disks {
+            fs::create_dir(disk).unwrap();
+            fs::write(
+                disk.join("meta.properties"),
+                format!("broker.id=1\ndirectory.id={}\nversion=0\n", disk.display()),
+            )
+            .unwrap();
+        }
+        fs::write(folder.path().join("file.zookeeper"), "").unwrap();
+        let call = shell_command!(
+            "service= agent= stop=true start=true; return_to_zookeeper_mode none {} {}",
+            disks[0],
+            disks[1]
+        );
+        let script = Script::new(FUNCTIONS).with("config", folder.path().join("file")).then(call);
+        Machine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        assert_eq!(
+            disks.map(|it| fs::read_to_string(it.join("meta.properties")).unwrap()),
+            ["broker.id=1\nversion=0\n"; 2]
+        );
+    }
+
+    #[tokio::test]
     async fn a_way_back_deletes_the_metadata_log_and_never_a_topic_of_that_name() {
         for (id, records, is_kept) in [
             (None, "", false),
@@ -414,7 +509,7 @@ mod on_files {
             id.iter().for_each(|id| {
                 fs::write(log.join("partition.metadata"), format!("version: 0\ntopic_id: {id}")).unwrap()
             });
-            let call = shell_command!("service= stop=true start=true; return_to_zookeeper_mode {}", log);
+            let call = shell_command!("service= agent= stop=true start=true; return_to_zookeeper_mode {}", log);
             Machine::new("env", "b1")
                 .unwrap()
                 .run(&Script::new(FUNCTIONS).with("config", &config).then(call))

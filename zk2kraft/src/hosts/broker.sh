@@ -1,5 +1,6 @@
 # For a broker's machine. $config is the broker's file, and $stop and $start are commands. With systemd $service is the name of its
-# service, and $drop_in the path of the file that selects the release. $log_dir is the first of its log directories.
+# service, and $drop_in the path of the file that selects the release. $log_dir is the first of its log directories. $agent is the
+# folder for its Java agent, or empty.
 
 read_service() {
     if [ -n "$service" ] && systemctl cat "$service" >/dev/null 2>&1; then systemctl cat "$service" | emit unit; fi
@@ -8,6 +9,7 @@ read_service() {
         echo "$group" | emit cgroup
     fi
     emit_file kept "$(readlink -f "$config").zookeeper"
+    emit_presence before-upgrade "$(readlink -f "$config").before-upgrade"
 }
 
 read_failure() {
@@ -75,6 +77,65 @@ lock() {
     flock -n 9 || fail "another restart of this broker is still running"
 }
 
+# $1 and $2 are the encoded Agent.java and build.sh. Sets $jar to the encoded result, or reports why there is none. The release's jars are
+# run by the broker's user. An operator may have put a jar beside $agent, for a Java without a compiler.
+build_agent() {
+    folder=$(mktemp -d) jar=
+    decode "$1" >"$folder/Agent.java"
+    decode "$2" >"$folder/build.sh"
+    [ -z "$agent" ] || [ ! -f "$(dirname "$agent")/agent.jar" ] || cp "$(dirname "$agent")/agent.jar" "$folder"
+    chown -R "$user" "$folder"
+    if said=$(run_as "$user" env ${java_home:+JAVA_HOME="$java_home"} sh "$folder/build.sh" "$release/libs" 2>&1); then
+        jar=$(run_as "$user" base64 "$folder/agent.jar")
+        emit agent-built </dev/null
+    else
+        printf %s "$said" | emit agent-refused
+    fi
+    rm -rf "$folder"
+}
+
+# The script beside the jar adds it to whatever KAFKA_OPTS the service has.
+install_agent() {
+    [ -n "$jar" ] || fail "the agent was not built: $said"
+    put "$agent/agent.jar" "$(id -un)" 644 "$jar"
+    [ -n "$service" ] || return 0
+    start_script=$(printf '%s\n' '#!/bin/sh' "export KAFKA_OPTS=\"-javaagent:$agent/agent.jar \${KAFKA_OPTS:-}\"" \
+        "exec $release/bin/kafka-server-start.sh \"\$@\"" | base64)
+    put "$agent/bin/kafka-server-start.sh" "$(id -un)" 755 "$start_script"
+}
+
+delete_agent() {
+    [ -n "$agent" ] || return 0
+    rm -f "$agent/agent.jar" "$agent/bin/kafka-server-start.sh"
+    rmdir "$agent/bin" "$agent" "$(dirname "$agent")" 2>/dev/null || true
+}
+
+# $1 is the encoded drop-in without the agent.
+start_without_agent() {
+    [ -d "$agent" ] || return 0
+    if grep -qsF "$agent/bin/" "$drop_in"; then put "$drop_in" root 644 "$1"; fi
+    systemctl daemon-reload
+    ! systemctl show "$service" --property ExecStart --property Environment | grep -qF "$agent/" ||
+        fail "another file of $service names $agent: take that out"
+    delete_agent
+}
+
+# $1 are the encoded lines for the broker's file, which its old release accepts too. $2 and $3 are the name of a drop-in, and its
+# encoded content.
+restart_with_interim_release() {
+    config=$(readlink -f "$config")
+    [ -f "$config.before-upgrade" ] || cp -p "$config" "$config.before-upgrade"
+    exec 9<"$config.before-upgrade"
+    flock -n 9 || fail "another restart of this broker is still running"
+    if [ -n "$1" ]; then put "$config" "$(stat -c %U:%G "$config")" "$(stat -c %a "$config")" "$({ cat "$config" && echo && decode "$1"; } | base64)"; fi
+    if [ -n "$service" ]; then
+        put "$(dirname "$drop_in")/$2" root 644 "$3"
+        systemctl daemon-reload
+    fi
+    run_command "$stop"
+    run_command "$start"
+}
+
 # $1 and $2 are the encoded new file and drop-in. The release changes before the file, because Kafka 4 refuses the old file, while Kafka 3
 # would run with the new one.
 restart_in_kraft_mode() {
@@ -96,16 +157,38 @@ restart_in_kraft_mode() {
     run_command "$start"
 }
 
-# $1 is the broker's copy of the metadata log. The copy of the old file goes last, because it shows that something is left to do.
+# A release that needs the agent does not start beside a replica that KRaft mode has set aside. The arguments are the log directories.
+refuse_strays() {
+    [ -d "$agent" ] || return 0
+    strays=$(find "$@" -mindepth 1 -maxdepth 1 -name '*-stray' 2>/dev/null || true)
+    [ -z "$strays" ] || fail "its old release would not start beside replicas that were set aside, so move these out of log.dirs first:" $strays
+}
+
+# KRaft mode has given each of these log directories an id. Releases before 3.7 don't start unless all have the same meta.properties.
+forget_directory_ids() {
+    [ $# -gt 1 ] || return 0
+    for directory; do
+        file=$directory/meta.properties
+        grep -qs '^directory\.id=' "$file" || continue
+        put "$file" "$(stat -c %U:%G "$file")" "$(stat -c %a "$file")" "$(grep -v '^directory\.id=' "$file" | base64)"
+    done
+}
+
+# $1 is the broker's copy of the metadata log, and its log directories follow. The copy of the old file goes last, because it shows that something is left to do.
 return_to_zookeeper_mode() {
     config=$(readlink -f "$config")
+    metadata_log=$1
+    shift
     lock
+    refuse_strays "$@"
     run_command "$stop"
-    ! is_metadata_log "$1" || rm -rf "$1"
+    ! is_metadata_log "$metadata_log" || rm -rf "$metadata_log"
+    forget_directory_ids "$@"
     cp -p "$config.zookeeper" "$config.new"
     sync "$config.new"
     mv "$config.new" "$config"
     remove_drop_in
+    delete_agent
     run_command "$start"
     rm "$config.zookeeper"
 }
@@ -123,5 +206,6 @@ forget_restart() {
     lock
     ! grep -q '^process\.roles=' "$config" || fail "$config is for KRaft mode, although the broker runs in ZooKeeper mode"
     remove_drop_in
+    delete_agent
     rm "$config.zookeeper"
 }

@@ -5,6 +5,9 @@
 /// Its name sorts last, because the last `ExecStart` counts.
 pub(super) const DROP_IN: &str = "zz-kafka-release.conf";
 
+/// The one for a restart into Kafka 3.9 before that.
+pub(super) const INTERIM_DROP_IN: &str = "zy-kafka-release.conf";
+
 const SCRIPTS: [&str; 2] = ["/kafka-server-start.sh", "/kafka-server-start"];
 
 /// The lines of `systemctl cat` without comments, each with the name of its drop-in. That is empty for the service's own file.
@@ -18,9 +21,9 @@ fn read_files(unit: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// The same lines without those of our own drop-in. Continued lines are joined.
+/// The same lines without those of our own drop-ins. Continued lines are joined.
 fn read_lines(unit: &str) -> Vec<String> {
-    let others = read_files(unit).filter(|(drop_in, _)| *drop_in != DROP_IN);
+    let others = read_files(unit).filter(|(drop_in, _)| ![DROP_IN, INTERIM_DROP_IN].contains(drop_in));
     let text = others.map(|(_, line)| line).collect::<Vec<_>>().join("\n");
     text.replace("\\\n", " ").lines().map(str::to_owned).collect()
 }
@@ -52,9 +55,7 @@ pub(super) fn make_drop_in(unit: &str, release: &str) -> Option<String> {
     let has_log_dir = values_of(&read_lines(unit), "Environment").any(|it| it.contains("LOG_DIR="));
     let home = script.strip_suffix("/bin/kafka-server-start.sh").filter(|home| !has_log_dir && home.starts_with('/'));
     let logs = home.map(|home| format!("Environment=LOG_DIR={home}/logs\n")).unwrap_or_default();
-    Some(format!(
-        "# The release that the broker runs in KRaft mode.\n[Service]\n{logs}ExecStart=\nExecStart={command}\n"
-    ))
+    Some(format!("# The release that the broker runs.\n[Service]\n{logs}ExecStart=\nExecStart={command}\n"))
 }
 
 /// Why a service would not start the broker with the file `config` and our drop-in, if its text shows that.

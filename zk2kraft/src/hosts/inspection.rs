@@ -75,9 +75,18 @@ pub(super) fn add_report(
         Ok(refusal) => facts.faults.extend(refusal.map(MachineFault::ConfigRefused)),
         Err(why) => return facts.faults.push(MachineFault::ReleaseDoesNotRun(why)),
     }
+    add_unloaded_classes(&mut facts.faults, output, classes);
+}
+
+/// Adds a fault for each of the classes in [`load_classes`] that Java has not loaded.
+pub(super) fn add_unloaded_classes(
+    faults: &mut Vec<MachineFault>,
+    output: &ScriptOutput,
+    classes: BTreeSet<PluginClass>,
+) {
     for (number, class) in classes.into_iter().enumerate() {
         let error = find_load_error(&output.text(&format!("class-{number}")));
-        facts.faults.extend(error.map(|why| MachineFault::MissingClass(class, why)));
+        faults.extend(error.map(|why| MachineFault::MissingClass(class, why)));
     }
 }
 

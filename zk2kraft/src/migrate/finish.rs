@@ -6,12 +6,16 @@ use broker_service::settings::client_settings_among_controllers;
 use controller::failure::Failure;
 use controller::hand_over::KafkaRelease;
 use futures::future::try_join_all;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use tokio::time::{Instant, sleep};
 
 use super::survey::{Stage, Survey};
 use super::{LOOK_EVERY, Migration};
-use crate::hosts::ControllerHost;
+use crate::hosts::{BrokerHost, ControllerHost};
+use crate::machine::AT_ONCE;
+use crate::setup::FILE_NAME;
 
 /// Kafka's controllers tell their leader which versions they support some seconds after their start, and it refuses until then.
 const VOTERS_KNOWN_WITHIN: Duration = Duration::from_secs(45);
@@ -54,10 +58,34 @@ impl Migration<'_> {
             self.setup.folder.write_page(REPORT, &self.make_report(&survey, &self.setup.file.cluster).await?)?;
             self.shell.say_with_time(format_args!("wrote {REPORT}"));
         }
+        self.remove_agent().await?;
         for host in &self.hosts {
             host.remove_ours_beside_kafka(&self.setup.paths_for(host.id)).await?;
         }
         self.shell.say_with_time("removed zk2kraft from the controllers' machines");
+        Ok(())
+    }
+
+    /// With the operator's own commands it is not known what else names the jar, and a broker does not start without a jar that is named.
+    async fn remove_agent(&self) -> Result<(), Failure> {
+        let file = &self.setup.file;
+        let Some(folder) = &file.brokers.agent else { return Ok(()) };
+        if file.commands.start_broker.is_some() {
+            self.shell.say_with_time(format_args!(
+                "brokers no longer need the agent: take it out of whatever starts them, then delete {folder} on their machines"
+            ));
+            return Ok(());
+        }
+        let remove = async |id: &i32| {
+            let removed = async { BrokerHost::read(file, NodeId(*id)).await?.remove_agent().await };
+            removed.await.map_err(|failure| {
+                failure.while_doing(format!("the agent was not removed from broker {id}")).next(format!(
+                    "if that broker has left for good, delete its line under [brokers.hosts] in {FILE_NAME}"
+                ))
+            })
+        };
+        stream::iter(file.brokers.hosts.keys().map(remove)).buffered(AT_ONCE).try_collect::<()>().await?;
+        self.shell.say_with_time("removed the agent: each broker starts without it the next time");
         Ok(())
     }
 

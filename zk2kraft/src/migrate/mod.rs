@@ -2,7 +2,7 @@
 //!
 //! - `survey` is what the controllers' machines show, and the [`Stage`] that follows from it; `screen` shows that;
 //! - `controllers`, `takeover`, `brokers`, `finalize`, `hand_over` and `finish` are the stages; `canary` is the look at the first
-//!   broker; `way_back` is the rollback.
+//!   broker; `upgrade` is one more restart for old releases, in place of the agent; `way_back` is the rollback.
 
 mod brokers;
 mod canary;
@@ -13,6 +13,7 @@ mod hand_over;
 mod screen;
 mod survey;
 mod takeover;
+mod upgrade;
 mod way_back;
 
 use std::cell::Cell;
@@ -160,7 +161,12 @@ impl<'a> Migration<'a> {
         for stage in Stage::ALL.into_iter().filter(|stage| (first..=order.until).contains(stage)) {
             let goes_on = match stage {
                 Stage::Controllers => true,
-                Stage::Takeover => self.interrupt.unless_requested(self.take_over(order.trial_seconds)).await?,
+                Stage::Takeover => {
+                    if order.trial_seconds.is_none() {
+                        self.interrupt.unless_requested(self.upgrade_old_brokers(&order.roll)).await?;
+                    }
+                    self.interrupt.unless_requested(self.take_over(order.trial_seconds)).await?
+                }
                 Stage::Brokers => self.restart_brokers(order.roll.clone()).await?,
                 Stage::Finalize => self.interrupt.unless_requested(self.finalize()).await.map(|()| true)?,
                 // It is not interrupted, because the cluster has no controller meanwhile.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checks::Facts;
 use controller::roll::{RollQuestion, Schedule, schedule};
-use kafka_config::SecurityProtocol;
+use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
 
 use crate::setup::MigrationFile;
 
@@ -42,6 +42,10 @@ pub struct Known {
     pub racks: BTreeMap<i32, Option<String>>,
     /// The order of their restarts.
     pub schedule: Schedule,
+    /// The oldest of their releases, if it is before 3.5.
+    pub old_release: Option<BrokerRelease>,
+    /// The oldest `inter.broker.protocol.version`.
+    pub protocol: Option<ProtocolVersion>,
     /// Brokers that have replicas, and are down.
     pub away: Vec<i32>,
 }
@@ -52,6 +56,8 @@ impl Known {
         let (mut known, settings) = (Self { choices, ..Self::default() }, || facts.brokers.settings.values());
         known.listeners =
             facts.brokers.listeners.values().flatten().map(|(name, protocol)| (name.clone(), *protocol)).collect();
+        (known.old_release, known.protocol) =
+            (facts.brokers.old_release(), facts.brokers.protocols.values().min().copied());
         let has_mtls = |name: &&String| settings().any(|broker| broker.has_mtls_at(name));
         known.with_mtls = known.listeners.keys().filter(has_mtls).cloned().collect();
         known.control_plane_listener = settings().find_map(|broker| broker.listeners_for_controller().nth(1));

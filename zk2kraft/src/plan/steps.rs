@@ -1,5 +1,6 @@
 //! The steps of a migration. Times and memory are rounded up from the measurements in `docs/proof.md`.
 
+use kafka_config::{BrokerRelease, ProtocolVersion};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
@@ -33,7 +34,13 @@ impl Runbook {
     /// The runbook of a cluster.
     pub fn of(known: &Known) -> Self {
         let restarts = known.restarts();
-        let steps = [known.preparation(), vec![known.takeover(), known.rolling(&restarts), Step::ending()]].concat();
+        let steps = [
+            known.upgrades(),
+            known.preparation(),
+            Vec::from_iter(known.interim_restart()),
+            vec![known.takeover(), known.rolling(&restarts), Step::ending()],
+        ]
+        .concat();
         Self { needs: known.needs(), steps, restarts }
     }
 }
@@ -69,6 +76,60 @@ impl Known {
         }
         let needs = [("Machines", machines), ("Ports", self.ports()), ("Accounts", accounts.join("; "))];
         needs.map(|(thing, what)| Need { thing, what }).into()
+    }
+
+    fn minutes_for_each_broker(&self) -> u64 {
+        self.choices.restart_minutes * self.racks.len() as u64
+    }
+
+    /// The rolling restarts on ZooKeeper that the operator does first, because the cluster can't be taken over as it is.
+    fn upgrades(&self) -> Vec<Step> {
+        let roll = |what: &str, back: &str| Step {
+            clients: OF_A_RESTART,
+            back: back.to_owned(),
+            ..Step::new(
+                &format!(
+                    "Weeks before, in {}: restart each broker {what}. After each, wait until this finds nothing under-replicated",
+                    in_hours(self.minutes_for_each_broker())
+                ),
+                shell_command!("zk2kraft check"),
+            )
+        };
+        let is_too_old = self.old_release.is_some_and(|it| it < BrokerRelease::OLDEST_SUPPORTED);
+        let mut steps = Vec::new();
+        if is_too_old {
+            let present = self.protocol.map_or_else(|| "its present value".to_owned(), |it| it.to_string());
+            let what =
+                format!("with Kafka 3.9, on ZooKeeper, and with `inter.broker.protocol.version` set to {present}");
+            steps.push(roll(&what, "restart each broker with its old release"));
+        }
+        if is_too_old || self.protocol.is_some_and(|it| it < ProtocolVersion::OLDEST_SUPPORTED) {
+            let what =
+                "with `inter.broker.protocol.version` set to that of its release, so that its replicas get topic ids";
+            steps.push(roll(what, "there is none to the older protocol"));
+        }
+        if self.old_release == Some(BrokerRelease::Before2_1) {
+            steps.push(roll("without `log.message.format.version`, if its file has that", "there is none"));
+        }
+        steps
+    }
+
+    fn has_interim_release(&self) -> bool {
+        self.choices.file.as_ref().is_some_and(|file| file.brokers.interim_release.is_some())
+    }
+
+    fn needs_agent_or_interim_release(&self) -> bool {
+        self.old_release.is_some_and(|it| it >= BrokerRelease::OLDEST_SUPPORTED)
+    }
+
+    fn interim_restart(&self) -> Option<Step> {
+        let what = "Restart each broker with Kafka 3.9, on ZooKeeper, so that none needs the agent. Answer the next question with no to pause here";
+        (self.needs_agent_or_interim_release() && self.has_interim_release()).then(|| Step {
+            clients: OF_A_RESTART,
+            back: "restart each broker with its old release, as in docs/old-releases.md".to_owned(),
+            minutes: self.minutes_for_each_broker(),
+            ..Step::new(what, shell_command!("zk2kraft migrate --until takeover"))
+        })
     }
 
     fn preparation(&self) -> Vec<Step> {
@@ -114,7 +175,7 @@ impl Known {
                 clients: OF_A_RESTART,
                 back: "`zk2kraft rollback`, then restart the brokers without these settings, which takes as long again"
                     .to_owned(),
-                minutes: copy_minutes + self.choices.restart_minutes * self.racks.len() as u64,
+                minutes: copy_minutes + self.minutes_for_each_broker(),
                 ..Step::new(what, shell_command!("zk2kraft status --follow"))
             };
         }
@@ -150,13 +211,15 @@ impl Known {
         if self.choices.at_once > 1 {
             command += shell_command!(" --at-once {}", self.choices.at_once);
         }
+        let has_agent = self.needs_agent_or_interim_release() && !self.has_interim_release();
+        let agent = if has_agent { " and the agent of docs/old-releases.md" } else { "" };
         Step {
             clients: OF_THE_NEW_RELEASE,
             back: format!("{RETURN_BROKERS}: {} after the last broker", in_hours(minutes(all))),
             minutes: minutes(rounds),
             ..Step::new(
                 &format!(
-                    "Restart each of the {all} brokers in KRaft mode, with the new release. It stops after the first: look at your clients, and type it again"
+                    "Restart each of the {all} brokers in KRaft mode, with the new release{agent}. It stops after the first: look at your clients, and type it again"
                 ),
                 command,
             )

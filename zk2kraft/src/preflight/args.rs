@@ -120,6 +120,21 @@ impl CheckArgs {
     /// # Errors
     /// ZooKeeper or a file on this machine can't be read.
     pub(crate) async fn examine(&self, shell: &Shell) -> Result<Examination, Failure> {
+        let (zookeeper, mut cluster) = self.gather(shell).await?;
+        if self.from.is_none() {
+            cluster.facts.zookeeper.beside_chroot = list_beside_chroot(&zookeeper).await?;
+        }
+        if let Some(setup) = &self.zookeeper.setup {
+            add_machines(setup, &self.way.security(&self.zookeeper)?, &mut cluster.facts).await?;
+        }
+        Ok(Examination { findings: check_all(&cluster.facts), zookeeper, cluster })
+    }
+
+    /// Only what ZooKeeper and the brokers say.
+    ///
+    /// # Errors
+    /// As [`Self::examine`].
+    pub(crate) async fn gather(&self, shell: &Shell) -> Result<(ZooKeeper, Cluster), Failure> {
         let zookeeper = backup::live_or_kept(&self.zookeeper, self.from.as_deref(), shell)?;
         let mut controllers = self.way.controllers(&self.zookeeper)?;
         if controllers.ids.is_empty() {
@@ -127,14 +142,8 @@ impl CheckArgs {
         }
         controllers.metadata_version = self.zookeeper.quorum()?.metadata_version.unwrap_or(self.metadata_version);
         let security = self.way.security(&self.zookeeper)?;
-        let mut cluster = gather(&zookeeper, &controllers, self.configs()?, &security).await?;
-        if self.from.is_none() {
-            cluster.facts.zookeeper.beside_chroot = list_beside_chroot(&zookeeper).await?;
-        }
-        if let Some(setup) = &self.zookeeper.setup {
-            add_machines(setup, &security, &mut cluster.facts).await?;
-        }
-        Ok(Examination { findings: check_all(&cluster.facts), zookeeper, cluster })
+        let cluster = gather(&zookeeper, &controllers, self.configs()?, &security).await?;
+        Ok((zookeeper, cluster))
     }
 
     /// The ZooKeeper, if the flags name a live one.

@@ -5,18 +5,18 @@ use std::error::Error as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::channel::{BrokerSettings, ChannelSecurity, Followable, ask_if_followable, describe_broker};
+use broker_service::channel::{BrokerSettings, ChannelSecurity, ask_for_release, describe_broker};
 use checks::{BrokerFile, ControllerFacts, Facts, MarkerState};
 use controller::failure::{CHECK_CREDENTIALS, Failure};
 use controller::{ClusterSummary, check_topic_config, gather_start_facts, look_first};
 use fencing::QuorumIdentity;
 use futures::future::join_all;
+use kafka_config::BrokerRelease;
 use kafka_config::kraft_mode::{PROTOCOL_MAP, needed_at_start};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::{NodeId, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage};
-use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::store::MetadataStore as _;
 use store_zk::access_lists::AccessLists;
 use store_zk::client::ZkConnector;
@@ -112,7 +112,7 @@ pub async fn gather_from_brokers(
     (facts.zookeeper.alive, facts.zookeeper.ownerless) = (summary.alive.clone(), summary.ownerless.clone());
     let registrations = &facts.zookeeper.registrations;
     facts.brokers.running = registrations.keys().copied().collect();
-    facts.brokers.followable = ask_releases(registrations, controllers.metadata_version).await.into_iter().collect();
+    facts.brokers.releases = ask_releases(registrations).await.into_iter().collect();
     let chosen = controllers.inter_broker_listener.as_deref();
     let asked =
         registrations.iter().map(async |(id, broker)| (*id, ask_for_settings(*id, broker, chosen, security).await));
@@ -236,16 +236,13 @@ pub(super) async fn list_beside_chroot(zookeeper: &ZooKeeper) -> Result<Vec<Stri
 }
 
 /// Asks each broker, at the first of its listeners that answers.
-async fn ask_releases(
-    brokers: &BTreeMap<NodeId, BrokerPresence>,
-    version: MetadataVersion,
-) -> Vec<(NodeId, Followable)> {
+async fn ask_releases(brokers: &BTreeMap<NodeId, BrokerPresence>) -> Vec<(NodeId, BrokerRelease)> {
     let mut asking = JoinSet::new();
     for (id, broker) in brokers {
         let (id, listeners) = (*id, broker.endpoints.clone());
         asking.spawn(async move {
             for listener in listeners.values() {
-                if let Some(answer) = ask_if_followable(listener, version).await {
+                if let Some(answer) = ask_for_release(listener).await {
                     return Some((id, answer));
                 }
             }

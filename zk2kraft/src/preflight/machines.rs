@@ -7,7 +7,7 @@ use controller::failure::Failure;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
 use kafka_config::kraft_mode::{in_kraft_mode, needed_at_start};
-use kafka_config::{Properties, SecurityProtocol, differences};
+use kafka_config::{BrokerRelease, Properties, SecurityProtocol, differences};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::NodeId;
 use metadata_core::image::Endpoint;
@@ -110,12 +110,21 @@ impl BrokerInspection<'_> {
                 return (MachineFacts::new(host, Some(id)).with(describe_failure(&failure)), None);
             }
         };
+        let old_release = self.facts.brokers.old_release().filter(|it| *it >= BrokerRelease::OLDEST_SUPPORTED);
+        let interim = self.setup.file.brokers.interim_release.as_ref().filter(|_| old_release.is_some());
+        let host = host.with_agent(old_release.is_some() && interim.is_none());
         let dynamic = self.facts.image.as_ref().map(|image| needed_at_start(image, id)).unwrap_or_default();
-        let new = self
+        let mut new = self
             .controller
             .map(|controller| in_kraft_mode(id, &host.config().clone().with_settings(&dynamic), controller));
+        if let (Some(Ok(new)), Some(release)) = (&mut new, old_release) {
+            host.config().keep_behaviour_of(release, new);
+        }
         let (mut machine, mut dirs) = host.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), self.addresses).await;
         machine.faults.extend(new.and_then(Result::err).map(MachineFault::ConfigRefused));
+        if let Some(release) = interim {
+            machine.faults.extend(host.inspect_interim_release(release).await);
+        }
         if !host.is_running() {
             let cause = format!("no broker there was started with {}", host.place());
             machine.faults.push(MachineFault::Unusable {

@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use broker_service::channel::{BrokerSettings, ChannelSecurity, Followable};
+use broker_service::channel::{BrokerSettings, ChannelSecurity};
 use checks::{BrokerFile, Code, ControllerFacts, Facts, Finding, Procedure, Severity, check_all, grouped};
 use kafka_config::controller_config::QuorumConfig;
 use kafka_config::{BrokerConfig, Properties};
@@ -207,15 +207,28 @@ async fn what_others_ran_into_is_found() {
 #[tokio::test(start_paused = true)]
 async fn the_metadata_version_must_suit_every_broker() {
     let mut facts = Planted::healthy().facts(Some("log.dirs=/nowhere/a,/nowhere/b")).await;
-    let fits = MetadataVersion::V3_7_IV2;
-    facts.brokers.followable =
-        [(NodeId(0), Followable::UpTo(fits)), (NodeId(1), Followable::Never), (NodeId(2), Followable::Yes)].into();
+    use kafka_config::BrokerRelease::{V2_1, V3_5, V3_9};
+    let fits = "3.7-IV3";
+    facts.brokers.releases = [(NodeId(0), V3_5), (NodeId(1), V2_1), (NodeId(2), V3_9)].into();
     let found = check_all(&facts);
     let told = |code| found.iter().filter(|it| it.code == code).map(|it| it.remedy.as_str()).collect::<Vec<_>>();
     assert_eq!(told(Code::MetadataVersion), [format!("set zk2kraft.metadata.version={fits} in the controllers' file")]);
     assert_eq!((told(Code::BrokerTooOld).len(), told(Code::BrokerIdGenerated).len()), (1, 1));
     facts.controllers.metadata_version = MetadataVersion::V3_6_IV1;
     assert!(check_all(&facts).iter().any(|it| it.cause.contains("several log.dirs")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_format_without_leader_epochs_holds_restarts_back_while_a_broker_obeys_it() {
+    let cluster = Planted::healthy();
+    let config = br#"{"version":1,"config":{"message.format.version":"0.10.2"}}"#;
+    cluster.server.foreign(vec![ZkOp::set_data("/config/topics/audit-log", config.to_vec(), None)]).unwrap();
+    let mut facts = cluster.facts(None).await;
+    for (protocol, is_refused) in [((2, 8), true), ((3, 0), false)] {
+        facts.brokers.protocols = [(NodeId(0), kafka_config::ProtocolVersion(protocol.0, protocol.1))].into();
+        let found = checks::check(checks::Stage::Restart, &facts);
+        assert_eq!(codes(&found).contains(&Code::MessageFormat), is_refused, "{protocol:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -247,8 +260,9 @@ async fn a_new_disk_is_named_before_the_restart() {
 }
 
 /// What keeps brokers from being taken over, by the settings in a broker's file.
-const UNFIT: [(&str, Code); 8] = [
-    ("inter.broker.protocol.version=2.8", Code::BrokerProtocol),
+const UNFIT: [(&str, Code); 9] = [
+    ("inter.broker.protocol.version=2.7", Code::BrokerProtocol),
+    ("inter.broker.protocol.version=2.8\nlog.message.format.version=0.10.2", Code::MessageFormat),
     (
         "security.inter.broker.protocol=SASL_PLAINTEXT\nsasl.mechanism.inter.broker.protocol=PLAIN",
         Code::ListenerMismatch,

@@ -17,6 +17,17 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(60);
 /// Kafka's `kafka-storage.sh`. `info` reads a configuration as a server does, and changes nothing.
 const TOOL: [&str; 2] = ["kafka.tools.StorageTool", "info"];
 
+/// The folder with the jars of the Kafka release in this one.
+///
+/// # Errors
+/// There is none.
+pub(crate) fn find_libs(release: &Path) -> Result<PathBuf, Failure> {
+    ["libs", "lib"].map(|name| release.join(name)).into_iter().find(|libs| libs.is_dir()).ok_or_else(|| {
+        Failure::failed(format!("{} has no folder `libs`", release.display()))
+            .next("name the folder into which Kafka was unpacked")
+    })
+}
+
 /// Has the Kafka release in this folder read a configuration. Returns why that release refuses it, if it does.
 ///
 /// # Errors
@@ -27,9 +38,7 @@ pub async fn ask_kafka(release: &Path, config: &Properties) -> Result<Option<Str
             "name the folder of the Kafka release that the broker will run, with its `libs`; Kafka 4 needs Java 17, in JAVA_HOME or as `java`",
         )
     };
-    let libs = ["libs", "lib"].map(|name| release.join(name));
-    let libs = libs.iter().find(|libs| libs.is_dir());
-    let libs = libs.ok_or_else(|| unasked(format!("{} has no folder `libs`", release.display())))?;
+    let libs = find_libs(release).map_err(|failure| unasked(failure.what().to_owned()))?;
     let folder = tempfile::tempdir().map_err(|error| unasked(error.to_string()))?;
     let file = folder.path().join("server.properties");
     write_private(&file, config.text()).map_err(|error| unasked(error.to_string()))?;

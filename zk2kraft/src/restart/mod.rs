@@ -13,4 +13,4 @@ mod kafka;
 pub(crate) mod prepare;
 
 pub use self::kafka::ask_kafka;
-pub(crate) use self::kafka::judge_storage_tool;
+pub(crate) use self::kafka::{find_libs, judge_storage_tool};

@@ -7,7 +7,7 @@ use ::checks::Code;
 use controller::failure::{Failure, refuse};
 use controller::roll::BeforeRestart;
 use kafka_config::kraft_mode::{allowed_urls_option, in_kraft_mode, refusals};
-use kafka_config::{BrokerConfig, Properties};
+use kafka_config::{BrokerConfig, BrokerRelease, Properties};
 use metadata_core::id::NodeId;
 
 use super::ask_kafka;
@@ -23,6 +23,13 @@ pub(crate) struct Checks<'a> {
     pub(crate) despite_differences: bool,
     /// Whether this may be another machine than the broker's. Then log directories that can't be read say nothing.
     pub(crate) is_elsewhere: bool,
+}
+
+/// What an operator has to know who starts brokers in KRaft mode without `migrate`.
+pub(crate) fn describe_need_of_agent(release: BrokerRelease) -> String {
+    format!(
+        "beside {release} a broker in KRaft mode is turned away unless it has the Java agent, which `zk2kraft tool agent` builds"
+    )
 }
 
 /// A broker's new configuration.
@@ -78,8 +85,11 @@ pub(crate) async fn prepare(
     }
     refuse(&of_map, &format!("broker {id} can't be restarted yet"))
         .map_err(|failure| failure.next("then run this again"))?;
-    let new = in_kraft_mode(id, &old.clone().with_settings(&before.needed_at_start), &controller)
+    let mut new = in_kraft_mode(id, &old.clone().with_settings(&before.needed_at_start), &controller)
         .map_err(|error| failed(format!("the controller's configuration: {error}")))?;
+    if let Some(release) = before.old_release {
+        old.keep_behaviour_of(release, &mut new);
+    }
     let refusals = refusals(&new);
     if !refusals.is_empty() {
         return Err(not_started(id, refusals));

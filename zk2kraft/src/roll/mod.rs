@@ -40,7 +40,7 @@ use crate::machine::AT_ONCE;
 use crate::restart::back::{missing, no_such_broker};
 use crate::restart::checks::not_started;
 use crate::restart::disks::Disks;
-use crate::restart::prepare::{Checks, Prepared, prepare};
+use crate::restart::prepare::{Checks, Prepared, describe_need_of_agent, prepare};
 use crate::setup::MigrationFile;
 use crate::wording::{FailureText as _, counted, format_duration};
 
@@ -365,10 +365,14 @@ impl<'a> Roll<'a> {
             }
             BrokerAccess::Machines(file) => {
                 let host = BrokerHost::read(file, id).await?;
+                let host = host.with_agent(before.old_release.is_some());
                 (host.config().clone(), Restarter::Machine(Box::new(host), file))
             }
         };
         let Prepared { new, mut remarks } = self.convert(id, &old, &before).await?;
+        if matches!(restarter, Restarter::Command(..)) {
+            remarks.extend(before.old_release.map(describe_need_of_agent));
+        }
         match &restarter {
             Restarter::Machine(host, file) => {
                 let addresses = file.advertised_addresses(&file.controllers.listener);

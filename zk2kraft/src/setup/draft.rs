@@ -10,7 +10,7 @@ use broker_service::channel::keys::{
     AUTHORIZER, CLIENT_AUTH, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS, PRINCIPAL_BUILDER,
     PRINCIPAL_RULES, SET_ACL, VERIFY_HOST,
 };
-use broker_service::channel::{BrokerSettings, Followable, OAUTHBEARER, key_at};
+use broker_service::channel::{BrokerSettings, OAUTHBEARER, key_at};
 use broker_service::decide::named_users::LOGIN;
 use broker_service::kerberos::GSSAPI;
 use checks::BrokerFacts;
@@ -442,10 +442,7 @@ impl<'a> Draft<'a> {
                     .for_each(|(key, value)| self.settings.set(key, value));
             }
         }
-        let limits = brokers
-            .followable
-            .values()
-            .filter_map(|it| if let Followable::UpTo(version) = it { Some(*version) } else { None });
+        let limits = brokers.releases.values().filter_map(|release| release.highest_metadata_version());
         limits.min().into_iter().for_each(|version| self.settings.set(keys::METADATA_VERSION, version));
         if migration_mode {
             self.settings.set(keys::BROKER_PROTOCOL_VERSION, MetadataVersion::LATEST_PRODUCTION);

@@ -71,7 +71,7 @@ pub(crate) struct Commands {
     pub(crate) stop_broker: Option<String>,
     /// With the new release.
     pub(crate) start_broker: Option<String>,
-    /// With the release that it had before.
+    /// With the release that it had before, or with the interim release.
     pub(crate) start_old_broker: Option<String>,
     pub(crate) start_controller: Option<String>,
     pub(crate) stop_controller: Option<String>,
@@ -89,6 +89,10 @@ pub(crate) struct Brokers {
     pub(crate) hosts: BTreeMap<i32, String>,
     /// The folder of the release that they will run.
     pub(crate) release: String,
+    /// The folder for the Java agent on their machines. Without it they never get the agent.
+    pub(crate) agent: Option<String>,
+    /// The folder of Kafka 3.9, into which releases before 3.5 are restarted first, in place of the agent.
+    pub(crate) interim_release: Option<String>,
     /// Whether they get migration settings first. Then the controllers have no relays.
     #[serde(default)]
     pub(crate) migration_mode: bool,
@@ -109,6 +113,11 @@ pub(crate) enum Port {
 }
 
 impl Brokers {
+    /// The folder of one broker's agent, because brokers may share a machine.
+    pub(crate) fn agent_of(&self, id: NodeId) -> Option<String> {
+        self.agent.as_ref().map(|folder| format!("{folder}/{id}"))
+    }
+
     pub(crate) fn host_of(&self, id: NodeId) -> Option<&str> {
         self.hosts.get(&id.0).map(String::as_str)
     }
@@ -163,7 +172,7 @@ impl Controllers {
     }
 }
 
-/// What `{id}`, `{config}`, `{release}`, `{program}` and `{user}` stand for in a command or a service.
+/// What `{id}`, `{config}`, `{release}`, `{interim_release}`, `{program}` and `{user}` stand for in a command or a service.
 pub(crate) struct Placeholders<'a> {
     pub(crate) file: &'a MigrationFile,
     pub(crate) id: NodeId,
@@ -178,6 +187,7 @@ impl Placeholders<'_> {
         let values = [
             ("{config}", *config),
             ("{release}", &brokers.release),
+            ("{interim_release}", brokers.interim_release.as_deref().unwrap_or_default()),
             ("{program}", &controllers.program),
             ("{user}", &controllers.user),
         ];
@@ -214,7 +224,10 @@ impl MigrationFile {
             ("brokers.config", &brokers.config.replace("{id}", "0")),
             ("brokers.release", &brokers.release),
         ];
-        if let Some((key, _)) = paths.iter().find(|(_, path)| !path.starts_with('/') || !is_plain(path, "/._-+@")) {
+        let optional = [("brokers.agent", &brokers.agent), ("brokers.interim_release", &brokers.interim_release)];
+        let mut paths =
+            paths.into_iter().chain(optional.into_iter().filter_map(|(key, path)| Some((key, path.as_ref()?))));
+        if let Some((key, _)) = paths.find(|(_, path)| !path.starts_with('/') || !is_plain(path, "/._-+@")) {
             return Err(format!("{key}: write an absolute path of letters, digits and /._-+@"));
         }
         let service = brokers.service.as_ref().map(|it| ("brokers.service", it.replace("{id}", "0")));
@@ -244,6 +257,17 @@ impl MigrationFile {
                 && !group.iter().all(|it| it.as_ref().is_some_and(|it| !it.contains('\n')))
             {
                 return Err(format!("commands: give all of {names} or none, each on one line"));
+            }
+        }
+        if brokers.agent.is_some() && brokers.interim_release.is_some() {
+            return Err("brokers.interim_release: it is the way without the agent, so remove brokers.agent".to_owned());
+        }
+        for (name, command, placeholder, is_needed) in [
+            ("start_broker", start_broker, "{agent}", brokers.agent.is_some()),
+            ("start_old_broker", start_old_broker, "{interim_release}", brokers.interim_release.is_some()),
+        ] {
+            if is_needed && command.as_ref().is_some_and(|it| !it.contains(placeholder)) {
+                return Err(format!("commands.{name}: it must contain {placeholder}, as in docs/old-releases.md"));
             }
         }
         if self.accepted_codes().len() < self.accept.len() {
@@ -324,6 +348,12 @@ impl MigrationFile {
             .map(|(name, protocol)| format!("{} = {}", quoted(name), quoted(protocol)))
             .collect();
         let machines: String = brokers.hosts.iter().map(|(id, host)| format!("{id} = {}\n", quoted(host))).collect();
+        let line = |comment: &str, key: &str, value: &Option<String>| {
+            value.as_ref().map(|it| format!("{comment}{key} = {}\n", quoted(it))).unwrap_or_default()
+        };
+        let about_agent = "# Beside Kafka 2.8 to 3.4 they need a Java agent, which is built here and removed at the end: see docs/old-releases.md.\n";
+        let for_old_releases =
+            line(about_agent, "agent", &brokers.agent) + &line("", "interim_release", &brokers.interim_release);
         let settings: String =
             self.settings().map(|(key, value)| format!("{} = {}\n", quoted(key), quoted(&value))).collect();
         format!(
@@ -354,7 +384,7 @@ user = {}
 [brokers]
 config = {}
 {}release = {}
-{}inter_broker_listener = {}
+{for_old_releases}{}inter_broker_listener = {}
 # The controllers stand in for these.
 listeners = {{ {} }}
 
@@ -377,7 +407,7 @@ listeners = {{ {} }}
             quoted(&controllers.program),
             quoted(&controllers.user),
             quoted(&brokers.config),
-            brokers.service.as_ref().map(|it| format!("service = {}\n", quoted(it))).unwrap_or_default(),
+            line("", "service", &brokers.service),
             quoted(&brokers.release),
             if brokers.migration_mode { "migration_mode = true\n" } else { "" },
             quoted(&brokers.inter_broker_listener),
@@ -410,6 +440,8 @@ pub(crate) mod tests {
                 service: Some("kafka".into()),
                 hosts: [(2, "b2".into()), (10, "b10".into())].into(),
                 release: "/opt/kafka_2.13-4.4.0".into(),
+                agent: None,
+                interim_release: None,
                 migration_mode: false,
                 inter_broker_listener: "INTERNAL".into(),
                 listeners: listeners.into(),
@@ -423,6 +455,7 @@ pub(crate) mod tests {
     fn what_is_written_is_read_back_whatever_the_brokers_names_contain() {
         let (mut file, odd) = (example(), "a\"\n[controllers]\\\u{1b}\u{7f}é");
         file.brokers.migration_mode = true;
+        file.brokers.agent = Some("/opt/agent".into());
         file.brokers.listeners.insert(odd.into(), "SSL".into());
         file.settings.insert(odd.into(), odd.into());
         file.cluster = odd.into();
@@ -440,6 +473,13 @@ pub(crate) mod tests {
             ("\"ssh {host} sudo", "\"ssh sudo", "reach"),
             ("service = \"kafka", "service = \"a; b", "brokers.service"),
             ("[settings]", "[commands]\nstop_broker = \"x\"\n[settings]", "give all of stop_broker"),
+            ("inter_broker_l", "agent = \"/a\"\ninterim_release = \"/b\"\ninter_broker_l", "remove brokers.agent"),
+            ("inter_broker_l", "agent = \"a b\"\ninter_broker_l", "brokers.agent: write an absolute path"),
+            (
+                "\n# Each broker's machine",
+                "agent = \"/a\"\n[commands]\nstop_broker = \"a\"\nstart_broker = \"b\"\nstart_old_broker = \"c\"\n#",
+                "it must contain {agent}",
+            ),
             ("\n10 = ", "\nten = ", "line 36"),
             ("[controllers]", "accept = [\"BROKER_ABSENT\"]\n[controllers]", "accept: it can only name OLD_CLIENTS"),
             ("9090", "65533", "controllers.first_port"),

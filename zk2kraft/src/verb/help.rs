@@ -4,7 +4,7 @@ use clap::Command;
 
 use crate::program::HOMES;
 
-const EXAMPLES: [&str; 27] = [
+const EXAMPLES: [&str; 28] = [
     "init --broker b1 --controllers c1,c2,c3 --kafka /opt/kafka_2.13-4.4.0",
     "check --zookeeper zk1:2181/kafka",
     "migrate --until brokers",
@@ -26,6 +26,7 @@ const EXAMPLES: [&str; 27] = [
     "tool rehearse --dump metadata.dump",
     "tool backup --to zookeeper.backup",
     "tool restore --zookeeper zk1:2181/kafka --from zookeeper.backup /config/users --dry-run",
+    "tool agent --kafka /opt/kafka_2.13-4.4.0 --to /opt/zk2kraft-agent",
     "tool voter --data-dir DIR remove 3002",
     "tool dump-log DIR",
     "tool connect --data-dir DIR",

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use checks::Facts;
 use controller::failure::Failure;
 use controller::{create_private_dir, describe_controllers, fresh_bytes, read_client_security};
+use kafka_config::BrokerRelease;
 use kafka_config::controller_config::{QuorumConfig, keys};
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::private_file::write_private;
@@ -23,6 +24,8 @@ use crate::wording::counted;
 const FIRST_PORT_BESIDE_BROKER: u16 = 19090;
 
 const FIRST_ID: u16 = 3000;
+
+const AGENT_FOLDER: &str = "/opt/zk2kraft-agent";
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -105,6 +108,8 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
             service,
             hosts: BTreeMap::new(),
             release: release.trim_end_matches('/').to_owned(),
+            agent: None,
+            interim_release: None,
             migration_mode: args.migration_mode,
             inter_broker_listener: draft.inter_broker_listener(),
             listeners: draft.listeners.iter().map(|(name, protocol)| (name.clone(), protocol.to_string())).collect(),
@@ -141,6 +146,13 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
     let Cluster { summary, facts } = ask_brokers(&zookeeper, &file, folder).await?;
     draft.add_shared_settings(&facts.brokers, args.migration_mode);
     draft.add_own_users(&folder.secret_lines()?, fresh_digits)?;
+    if let Some(release) = facts.brokers.old_release().filter(|it| *it >= BrokerRelease::OLDEST_SUPPORTED) {
+        file.brokers.agent = Some(AGENT_FOLDER.to_owned());
+        draft.notes.push(format!(
+            "beside {release}, new brokers will run with a small Java agent until the end of the migration. docs/old-releases.md has what it \
+             changes, and the way without it"
+        ));
+    }
     file.cluster = summary.cluster_id;
     file.brokers.hosts = find_machines(&facts, &file.brokers.inter_broker_listener);
     confirm_machines(&file.brokers.hosts, args.yes, shell).await?;

@@ -1,5 +1,6 @@
 //! One module per verb: its flags, and what it does with them.
 
+mod agent;
 mod backup;
 mod check;
 mod connect;
@@ -102,6 +103,8 @@ pub enum Tool {
     Backup(backup::Args),
     /// Put parts of a backup back into ZooKeeper
     Restore(restore::Args),
+    /// Build the Java agent that new brokers need beside Kafka 2.8 to 3.4, if `migrate` does not restart them
+    Agent(agent::Args),
     /// Add controllers to a running quorum, or remove them
     Voter(voter::Args),
     /// Print every batch and record of a metadata log as JSON
@@ -140,6 +143,7 @@ impl Tool {
             Self::Rehearse(args) => on_tokio(rehearse::run(*args, shell)),
             Self::Backup(args) => on_tokio(backup::run(args, shell)),
             Self::Restore(args) => on_tokio(restore::run(args, shell)),
+            Self::Agent(args) => agent::run(&args),
             Self::Voter(args) => on_tokio(voter::run(args)),
             Self::DumpLog(args) => on_tokio(dump_log::run(args, shell)),
             Self::Connect(args) => on_tokio(connect::run(args)),

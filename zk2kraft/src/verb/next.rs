@@ -15,7 +15,7 @@ use crate::cli::{Outcome, Shell, VerbResult, fields_of};
 use crate::fleet::ControllersArgs;
 use crate::restart::back::{NOT_REGISTERED, no_such_broker};
 use crate::restart::disks::Disks;
-use crate::restart::prepare::{Checks, prepare};
+use crate::restart::prepare::{Checks, describe_need_of_agent, prepare};
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -82,7 +82,8 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         Checks { kafka: args.kafka.as_deref(), despite_differences: args.despite_differences, is_elsewhere: false };
     let prepared = prepare(id, old, &before, checks).await?;
     leader.ask::<()>(&Request::AllowRestart { question, by: operator(), valid_for: None }).await?;
-    let outcome = prepared.remarks.iter().fold(outcome, Outcome::say);
+    let outcome =
+        prepared.remarks.into_iter().chain(before.old_release.map(describe_need_of_agent)).fold(outcome, Outcome::say);
     let words = format!("{words}; its new configuration is {output}");
     output.write(&prepared.new.text(), outcome.say(words).field("written", write.display().to_string()), shell)
 }

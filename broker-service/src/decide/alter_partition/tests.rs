@@ -23,7 +23,7 @@ fn wanted(isr: &[(i32, i64)]) -> Wanted {
 
 fn decided(image: &MetadataImage, from: i32, wanted: &[(TopicPartition, Wanted)]) -> Decided<Outcomes> {
     let fitness = ClusterFitness { image, in_zookeeper: None };
-    alter_partitions(&fitness, NodeId(from), BrokerEpoch(from.into()), wanted).unwrap()
+    alter_partitions(&fitness, NodeId(from), BrokerEpoch(from.into()), wanted, 3).unwrap()
 }
 
 fn outcome(image: &MetadataImage, from: i32, wanted: Wanted) -> Outcome {
@@ -83,11 +83,39 @@ fn each_rule_has_kafkas_error() {
 }
 
 #[test]
+fn a_leader_that_would_stop_asking_gets_a_new_epoch() {
+    use KafkaError::{FencedLeaderEpoch, IneligibleReplica, NotController, OperationNotAttempted};
+    let incarnation_id = broker_registry::watched_incarnation(1);
+    let old = RegisterBrokerRecord { is_migrating_zk_broker: true, incarnation_id, ..broker(1) };
+    let image = then(&cluster(), &[old.into()]);
+    let alter = |wanted, version| {
+        let fitness = ClusterFitness { image: &image, in_zookeeper: None };
+        alter_partitions(&fitness, NodeId(1), BrokerEpoch(1), &[(place(0), wanted)], version)
+    };
+    let with_fenced = wanted(&[(1, -1), (2, -1), (4, -1)]);
+    let repeated = Wanted { partition_epoch: PartitionEpoch(7), ..wanted(&[(1, -1), (2, -1)]) };
+    for (what, wanted, version, error, leader_epoch) in [
+        ("Kafka 2.8 adds a fenced broker", with_fenced.clone(), 0, FencedLeaderEpoch, 6),
+        ("Kafka 3.2 does, and asks again by itself", with_fenced.clone(), 1, OperationNotAttempted, 5),
+        ("so does Kafka 3.3", with_fenced.clone(), 2, IneligibleReplica, 5),
+        ("Kafka 3.9 repeats a change whose answer was lost", repeated.clone(), 3, FencedLeaderEpoch, 6),
+        ("the new epoch is on its way", Wanted { leader_epoch: LeaderEpoch(4), ..repeated }, 0, FencedLeaderEpoch, 5),
+    ] {
+        let decided = alter(wanted, version).unwrap();
+        let after = found(&then(&image, &decided.records), 0);
+        assert_eq!((&decided.answer[0].1, after.leader_epoch.0), (&Err(error), leader_epoch), "{what}");
+        assert_eq!((after.leader, &after.isr[..]), (Some(NodeId(1)), &ids(&[1, 2])[..]), "{what}");
+    }
+    let ahead = Wanted { leader_epoch: LeaderEpoch(6), ..with_fenced };
+    assert_eq!(alter(ahead, 0).unwrap_err(), NotController, "the whole request is refused, which it repeats");
+}
+
+#[test]
 fn a_broker_that_was_registered_anew_is_not_heard() {
     let image = cluster();
     let fitness = ClusterFitness { image: &image, in_zookeeper: None };
     for (from, epoch) in [(1, 0), (1, 2), (9, 9)] {
-        let refused = alter_partitions(&fitness, NodeId(from), BrokerEpoch(epoch), &[]);
+        let refused = alter_partitions(&fitness, NodeId(from), BrokerEpoch(epoch), &[], 3);
         assert_eq!(refused.unwrap_err(), KafkaError::StaleBrokerEpoch);
     }
 }

@@ -44,7 +44,7 @@ fn a_partition_moves_in_steps() {
         recovery: now.leader_recovery_state,
     };
     let epoch = metadata_core::id::BrokerEpoch(1);
-    let decided = alter_partitions(&fitness, NodeId(1), epoch, &[(place(0), wanted)]).unwrap();
+    let decided = alter_partitions(&fitness, NodeId(1), epoch, &[(place(0), wanted)], 3).unwrap();
     let image = then(&image, &decided.records);
     assert_eq!(state(&image), [vec![4, 5, 1], vec![], vec![], vec![1, 4, 5], vec![1]]);
 }

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kafka_config::OldestRelease;
 use kafka_config::address_limits::AddressLimits;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse, update_features_response};
 use kafka_protocol::protocol::StrBytes;
@@ -101,6 +102,7 @@ pub(super) struct Admin {
     writer: MetadataWriter,
     deliveries: Deliveries,
     options: AdminOptions,
+    oldest_release: OldestRelease,
     mutations: MutationBuckets,
 }
 
@@ -111,9 +113,10 @@ impl Admin {
         writer: MetadataWriter,
         deliveries: Deliveries,
         options: AdminOptions,
+        oldest_release: OldestRelease,
     ) -> Self {
         let mutations = MutationBuckets::new(options.mutation_burst);
-        Self { log, migration, writer, deliveries, options, mutations }
+        Self { log, migration, writer, deliveries, options, oldest_release, mutations }
     }
 
     /// Whether the caller may do this. A refusal is logged.

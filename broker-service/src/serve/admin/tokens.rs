@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kafka_config::BrokerRelease;
 use kafka_protocol::messages::{
     CreateDelegationTokenRequest, CreateDelegationTokenResponse, ExpireDelegationTokenRequest,
     ExpireDelegationTokenResponse, RenewDelegationTokenRequest, RenewDelegationTokenResponse,
@@ -37,6 +38,10 @@ impl Admin {
             let action = Action { operation: Operation::CreateTokens, resource_type: ResourceType::User, name: &name };
             if !self.may(caller, action) {
                 return Err(KafkaError::DelegationTokenAuthorizationFailed);
+            }
+            // Older brokers can't read such a token (KIP-373), and refuse the request in the same way.
+            if self.oldest_release.get() < BrokerRelease::V3_3 {
+                return Err(KafkaError::UnsupportedVersion);
             }
         }
         let wanted = Wanted {

@@ -2,8 +2,8 @@
 //!
 //! | the broker has | what would happen |
 //! | --- | --- |
-//! | `inter.broker.protocol.version` below 3.0 | it takes producer ids from ZooKeeper, and the log assigns the same
-//! ones: messages are mistaken for duplicates, and dropped |
+//! | `inter.broker.protocol.version` below 2.8 | its replicas have no topic ids, and are set aside in KRaft mode |
+//! | a message format below 0.11 | a new broker can't find out where its replica differs from the leader's |
 //! | `control.plane.listener.name`, without a relay | it looks for its controller there, and finds none: no ISR grows, and no producer
 //! gets an id |
 //! | another `inter.broker.listener.name` than the controllers | the same |
@@ -32,16 +32,17 @@ mod tests;
 use std::collections::BTreeMap;
 
 use broker_service::channel::keys::{
-    AUTHORIZER, CLIENT_AUTH, CONTROL_PLANE, MECHANISM, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_MAP,
-    PROTOCOL_VERSION, SET_ACL, TIERED,
+    AUTHORIZER, CLIENT_AUTH, CONTROL_PLANE, MECHANISM, MESSAGE_FORMAT, PRINCIPAL_BUILDER, PRINCIPAL_RULES,
+    PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
 };
 use broker_service::channel::{BrokerSettings, OAUTHBEARER, SaslMechanism, key_at};
 use broker_service::kerberos::GSSAPI;
-use kafka_config::SecurityProtocol;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES, parse_address};
 use kafka_config::controller_config::keys::relay;
+use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
 use metadata_core::shell_command;
 
+use super::old_releases::judge_message_format;
 use crate::{BrokerMode, Code, ControllerFacts, Facts, Finding, Procedure};
 
 /// Enough for three listeners with 1,000 connections each, which is the default, and for the controller itself.
@@ -66,10 +67,11 @@ enum Scope {
     WhileRelaying,
 }
 
-const TABLE: [(Code, Scope, Rule); 13] = {
+const TABLE: [(Code, Scope, Rule); 14] = {
     use Scope::{OnZooKeeper, WhileRelaying, WithoutMigrationSettings};
     [
         (Code::BrokerProtocol, WithoutMigrationSettings, protocol_too_old),
+        (Code::MessageFormat, WithoutMigrationSettings, message_format_too_old),
         (Code::ControlPlaneListener, WithoutMigrationSettings, control_plane_listener),
         (Code::ListenerMismatch, WithoutMigrationSettings, other_listener),
         (Code::ListenerMismatch, WithoutMigrationSettings, other_protocol),
@@ -120,18 +122,22 @@ fn with_relay_for(broker: &BrokerSettings, controllers: &ControllerFacts) -> Con
     assumed
 }
 
-/// From 3.0-IV0 on, brokers ask their controller for producer ids (KIP-730,
-/// `MetadataVersion.isAllocateProducerIdsSupported`).
+/// A release before 2.8 has its own finding.
 fn protocol_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Fault> {
-    let version = broker.get(PROTOCOL_VERSION)?;
-    let major: u32 = version.split('.').next()?.parse().ok()?;
-    (major < 3).then(|| {
-        let cause = format!(
-            "{PROTOCOL_VERSION} is {version}, and below 3.0 producer ids come from ZooKeeper, so two producers could get the same one"
-        );
-        let remedy = format!("set {PROTOCOL_VERSION} to 3.0 or later on every broker, with one rolling restart");
-        (cause, remedy)
-    })
+    let is_supported = broker.release.is_none_or(|release| release >= BrokerRelease::OLDEST_SUPPORTED);
+    let version = broker.protocol().filter(|it| is_supported && *it < ProtocolVersion::OLDEST_SUPPORTED)?;
+    let cause = format!(
+        "{PROTOCOL_VERSION} is {version}, and below 2.8 replicas have no topic ids, so a broker in KRaft mode would set them aside"
+    );
+    let remedy = format!(
+        "it takes two restarts of each broker: first set {PROTOCOL_VERSION} to 2.8 or later, with one rolling restart"
+    );
+    Some((cause, remedy))
+}
+
+fn message_format_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Fault> {
+    broker.protocol().filter(|protocol| protocol.is_before_3_0())?;
+    judge_message_format(MESSAGE_FORMAT, broker.get(MESSAGE_FORMAT)?)
 }
 
 fn control_plane_listener(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {

@@ -32,7 +32,7 @@ fn a_fault_is_shown_for_as_long_as_it_matters_in_the_brokers_mode() {
     facts
         .brokers
         .settings
-        .insert(NodeId(1), BrokerSettings::of([(PROTOCOL_VERSION, "2.8"), (SET_ACL, "true"), (PER_IP, "10")]));
+        .insert(NodeId(1), BrokerSettings::of([(PROTOCOL_VERSION, "2.7"), (SET_ACL, "true"), (PER_IP, "10")]));
     for (own, other, expected) in [
         (ZooKeeper, KRaft, &[BrokerProtocol, ZnodesOpen, ConnectionLimits][..]),
         (Migration, KRaft, &[ZnodesOpen]),
@@ -68,13 +68,22 @@ fn each_setting_that_stands_in_the_way_is_named_and_no_other() {
     let banning = ControllerFacts { file, ..plain.clone() };
     let file = BrokerSettings::of([(AUTHORIZER, "a.Rules"), (PRINCIPAL_BUILDER, "a.Own")]);
     let with_classes = ControllerFacts { file, ..plain.clone() };
-    let [own, acl] = KNOWN_AUTHORIZERS;
+    let [own, acl, _] = KNOWN_AUTHORIZERS;
     let rows: &[(&str, Settings<'_>, &ControllerFacts, Expected)] = &[
         ("PLAINTEXT", &[], &plain, &[]),
         ("PLAINTEXT", &[(PROTOCOL_VERSION, "3.9-IV0")], &plain, &[]),
         ("PLAINTEXT", &[(PROTOCOL_VERSION, "3.0-IV0")], &plain, &[]),
-        ("PLAINTEXT", &[(PROTOCOL_VERSION, "2.8-IV1")], &plain, &[(Code::BrokerProtocol, "2.8-IV1")]),
-        ("PLAINTEXT", &[(PROTOCOL_VERSION, "0.10.2")], &plain, &[(Code::BrokerProtocol, "0.10.2")]),
+        ("PLAINTEXT", &[(PROTOCOL_VERSION, "2.8-IV1")], &plain, &[]),
+        ("PLAINTEXT", &[(PROTOCOL_VERSION, "2.7-IV2")], &plain, &[(Code::BrokerProtocol, "is 2.7")]),
+        (
+            "PLAINTEXT",
+            &[(PROTOCOL_VERSION, "2.8"), (MESSAGE_FORMAT, "0.10.2")],
+            &plain,
+            &[(Code::MessageFormat, "0.10.2")],
+        ),
+        ("PLAINTEXT", &[(PROTOCOL_VERSION, "2.8"), (MESSAGE_FORMAT, "0.11.0")], &plain, &[]),
+        ("PLAINTEXT", &[(PROTOCOL_VERSION, "3.0"), (MESSAGE_FORMAT, "0.10.2")], &plain, &[]),
+        ("PLAINTEXT", &[(PROTOCOL_VERSION, "0.10.2")], &plain, &[(Code::BrokerProtocol, "0.10")]),
         ("PLAINTEXT", &[(CONTROL_PLANE, "CTL")], &plain, &[(Code::ControlPlaneListener, "CTL")]),
         ("PLAINTEXT", &[(CONTROL_PLANE, "out")], &clients_too, &[]),
         (
@@ -232,7 +241,8 @@ fn a_dynamic_ban_belongs_in_the_controllers_file_unless_a_login_and_acls_protect
 #[test]
 fn every_row_of_the_table_can_be_found() {
     let everything = [
-        (PROTOCOL_VERSION, "2.8"),
+        (PROTOCOL_VERSION, "2.7"),
+        (MESSAGE_FORMAT, "0.10.0"),
         (CONTROL_PLANE, "CTL"),
         (BETWEEN_BROKERS, "other"),
         (PROTOCOL_MAP, "OTHER:SASL_SSL,IN:SASL_SSL,OUT:SSL"),

@@ -23,6 +23,7 @@ mod locked_partition;
 mod missed_trial;
 mod moved_settings;
 mod no_spare_replica;
+mod old_release;
 mod old_tools;
 mod permanent_trial;
 mod recreated_topic;
@@ -118,6 +119,13 @@ const SCENARIOS: &[Scenario] = &[
         labels: &[],
         run: |run| Box::pin(written_file::run_without_log(run, written_file::Disk::Unmounted)),
     },
+    Scenario { name: "old-coordinator", labels: &["T1"], run: |run| Box::pin(old_release::run_with_offsets(run)) },
+    Scenario {
+        name: "old-producer-ids",
+        labels: &["T3"],
+        run: |run| Box::pin(old_release::run_with_producer_ids(run)),
+    },
+    Scenario { name: "missing-agent", labels: &[], run: |run| Box::pin(old_release::run_without_agent(run)) },
     Scenario { name: "written-file-tls", labels: &["O1", "O2"], run: |run| Box::pin(written_file::run_with_tls(run)) },
 ];
 

@@ -61,7 +61,7 @@ async fn answers_to_a_broker(cluster: &Cluster<'_>) -> Vec<Result<(), String>> {
 }
 
 /// Gets ids from a broker as new idempotent producers do. The broker refuses while it waits for a block.
-async fn producer_ids(cluster: &Cluster<'_>, broker: i32) -> Result<BTreeSet<i64>, Failure> {
+pub(super) async fn producer_ids(cluster: &Cluster<'_>, broker: i32) -> Result<BTreeSet<i64>, Failure> {
     let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
     let mut ids = BTreeSet::new();
     until(&format!("broker {broker} hands out {PRODUCER_IDS} producer ids"), async || {

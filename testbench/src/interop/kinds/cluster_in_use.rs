@@ -11,7 +11,7 @@ use super::rights::{PASSWORD, Users};
 use crate::harness::{CommandOutput, Machines, Run};
 use crate::interop::online::workload::{Plan, Workload};
 use crate::interop::{ClusterSpec, ZkModeCluster};
-use crate::kafka::{Properties, Release};
+use crate::kafka::{Kafka, Properties, Release};
 
 pub(super) const BROKERS: i32 = 2;
 
@@ -55,8 +55,9 @@ impl<'a> ClusterInUse<'a> {
     ) -> Result<Self, Failure> {
         let install =
             async |release| Ok::<_, Failure>(run.lab.kafka(release).await?.with_options(java).with_plugins(jars));
-        let (old, new) = (install(Release::V3_9).await?, install(Release::V4).await?);
-        let has_acls = spec.extra.get("authorizer.class.name").is_none();
+        let from = spec.brokers_of.as_ref().map_or(run.from, Kafka::release);
+        let (old, new) = (install(from).await?, install(Release::V4).await?);
+        let has_acls = spec.extra.get("authorizer.class.name").is_none_or(|class| class.starts_with("kafka.security."));
         spec.brokers_of = Some(old.clone());
         let inside = |name| run.folder.join(name).display().to_string();
         let mut cluster = ZkModeCluster::start(&run.lab, &inside("cluster"), spec).await?;

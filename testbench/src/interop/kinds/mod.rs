@@ -3,6 +3,7 @@
 
 mod cluster_in_use;
 mod control_plane;
+mod old_release;
 mod plugins;
 mod rights;
 mod translated;
@@ -18,6 +19,8 @@ pub(super) const KINDS: Catalog = Catalog {
     name: "kinds",
     scenarios: &[
         Scenario { name: "old-zookeeper", labels: &[], run: |run| Box::pin(cross_on_zookeeper_3_4(run)) },
+        Scenario { name: "from-2.8", labels: &[], run: |run| Box::pin(old_release::with_agent(run)) },
+        Scenario { name: "from-2.8-without-agent", labels: &[], run: |run| Box::pin(old_release::without_agent(run)) },
         Scenario { name: "control-plane-mtls", labels: &[], run: |run| Box::pin(control_plane::with_mtls(run)) },
         Scenario {
             name: "control-plane-kerberos",

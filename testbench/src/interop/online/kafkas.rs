@@ -38,7 +38,7 @@ impl Kafkas {
             .map_err(|error| Failure::failed(format!("can't make {}", folder.display())).because(&error))?;
         let session = cluster.zookeeper_client()?.connector()?;
         let cluster_id = look_first(session.as_ref()).await?.cluster_id;
-        let kafka = cluster.brokers_of();
+        let kafka = cluster.brokers.first().map_or(cluster.brokers_of(), |broker| &broker.spec().kafka);
         lab.note(format_args!("starting three of Kafka's own controllers, of {}", kafka.release()));
         let mut servers = BTreeMap::new();
         for (id, port) in &listeners.ports {

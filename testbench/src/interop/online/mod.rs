@@ -18,6 +18,7 @@ mod phase;
 mod report;
 mod roll;
 mod settings;
+mod stored;
 mod strangers;
 mod tools;
 mod tour;
@@ -40,6 +41,7 @@ pub use self::phase::Phase;
 use self::report::{PhaseReport, Report};
 use self::roll::{governed_by_a_broker, present, restart};
 use self::settings::Settings;
+use self::stored::Committer;
 use self::tools::{KafkaTools, session_ended};
 pub use self::tour::{MessagesSeen, Tour, tour};
 use self::workload::{Plan, Topic, Workload};
@@ -48,8 +50,9 @@ use super::controllers_login::ControllersLogin;
 use super::issuer::{Issuer, Kdc, Provider, WORKER as USER};
 use super::lab::{failed, raise_metadata_version};
 use super::{ClusterSpec, Findings, Lab, ZkModeCluster};
+use crate::harness::{REACTION_MAX, eventually};
 use crate::kafka::log_dir::{forget_metadata, set_aside};
-use crate::kafka::{KafkaServer, Properties, Release};
+use crate::kafka::{KafkaServer, Program, Properties, Release};
 
 const BROKERS: [i32; 3] = [0, 1, 2];
 
@@ -92,6 +95,8 @@ pub struct OnlineOptions {
     /// The release of the brokers, and of Kafka's own controllers. With our controllers, brokers older than 3.9 are
     /// upgraded to 3.9, if not to Kafka 4, with the restart in KRaft mode.
     pub from: Release,
+    /// The release whose protocol the brokers speak.
+    pub protocol: Release,
     /// The release of ZooKeeper.
     #[serde(skip)]
     pub zookeeper: ZooKeeperRelease,
@@ -123,6 +128,7 @@ impl Default for OnlineOptions {
             rollback_at: None,
             to: Release::V4,
             from: Release::V3_9,
+            protocol: Release::V3_9,
             zookeeper: ZooKeeperRelease::default(),
             straight_to_4: false,
             one_restart: false,
@@ -217,6 +223,7 @@ async fn go(mut lab: Lab, options: OnlineOptions) -> Result<Report, Failure> {
     let topics = [Topic::Plain, Topic::Input].map(|topic| plan.topic(topic));
     let changes = Changes::new(&cluster, USER, &plan.login(), options.one_restart)?;
     let workload = Workload::start(plan).await?;
+    let committer = Committer::start(&cluster.bootstrap(), &topics[0]);
     let settings =
         (options.one_restart && !options.few_changes).then(|| Settings::change(&cluster.bootstrap(), &topics));
     let before = cluster.brokers.iter().map(|broker| broker.spec().properties.clone()).collect();
@@ -246,9 +253,10 @@ async fn go(mut lab: Lab, options: OnlineOptions) -> Result<Report, Failure> {
         Some(settings) => Some(settings.stop().await),
         None => None,
     };
+    let stored = committer.finish(&BROKERS.map(|id| cluster.log_dir(id))).await;
     drop(controllers);
     let restarts = cluster.brokers.iter().map(KafkaServer::restarts).max().unwrap_or_default();
-    Ok(Report::new(options, phases, clients, settings, &failures, began.elapsed(), restarts))
+    Ok(Report::new(options, phases, clients, settings, &failures, began.elapsed(), restarts).with_stored(stored))
 }
 
 async fn login(lab: &Lab, options: OnlineOptions) -> Result<ControllersLogin, Failure> {
@@ -277,7 +285,7 @@ async fn cluster(lab: &Lab, options: OnlineOptions, login: &ControllersLogin) ->
     spec.chroot = "/kafka".to_owned();
     spec.zookeeper = options.zookeeper;
     spec.extra = Properties::new()
-        .with("inter.broker.protocol.version", options.from.line())
+        .with("inter.broker.protocol.version", options.protocol.line())
         .with("zookeeper.session.timeout.ms", 18_000)
         .with("offsets.topic.replication.factor", 3)
         .with("transaction.state.log.replication.factor", 3)
@@ -338,6 +346,9 @@ impl Script<'_> {
             Phase::ZooKeeper => {}
             Phase::MigrationMode => {
                 let (whose, listeners) = (self.options.whose, self.listeners.clone());
+                if whose == Whose::Kafkas && self.options.from.needs_agent() {
+                    self.upgrade_on_zookeeper().await?;
+                }
                 self.controllers = Some(Controllers::start(self.lab, whose, &self.cluster, &listeners).await?);
                 if self.options.one_restart {
                     self.migrating.clone_from(&self.before);
@@ -398,8 +409,59 @@ impl Script<'_> {
         self.report(|phase| phase.entered_seconds = seconds);
     }
 
+    /// What Kafka's documentation asks of a cluster before 3.5: a rolling restart into 3.9, and another for its protocol.
+    async fn upgrade_on_zookeeper(&mut self) -> Result<(), Failure> {
+        let kafka = self.lab.kafka(Release::V3_9).await?;
+        for protocol in [self.options.protocol, Release::V3_9] {
+            for id in BROKERS {
+                let at = self.cluster.position(id)?;
+                self.cluster.brokers[at].upgrade(&kafka);
+                restart(&mut self.cluster, &self.asked, id, |it| {
+                    it.set("inter.broker.protocol.version", protocol.line())
+                })
+                .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Half-way, kills the new broker and then an old one. So coordinators go from the new release to the old one, and each kind of
+    /// follower has to find out where its log differs from that of the other kind of leader.
+    async fn kill_brokers(&mut self, phase: Phase) -> Result<(), Failure> {
+        for id in &BROKERS[..2] {
+            self.part(format!("{phase}, broker {id} killed"));
+            let at = self.cluster.position(*id)?;
+            self.cluster.brokers[at].kill();
+            let online = self.asked.online_without(*id).await?;
+            self.report(|phase| phase.online(&online));
+            session_ended(&self.cluster, *id).await?;
+            self.cluster.brokers[at]
+                .restart()
+                .await
+                .map_err(failed("a broker that was killed does not start again"))?;
+            self.entered();
+            self.online().await?;
+            self.elect_preferred_leaders().await?;
+        }
+        Ok(())
+    }
+
+    async fn elect_preferred_leaders(&self) -> Result<(), Failure> {
+        let arguments = ["--election-type", "preferred", "--all-topic-partitions"];
+        let mut elected = Ok(String::new());
+        eventually(REACTION_MAX, async || {
+            elected = self.asked.tool(Program::LeaderElection, &arguments, "").await;
+            elected.is_ok()
+        })
+        .await;
+        elected.map(drop).map_err(failed("the preferred leaders are not elected"))
+    }
+
     async fn roll_into_kraft_mode(&mut self, brokers: &[i32]) -> Result<(), Failure> {
         let newer = match self.options.from {
+            from if from.needs_agent() && self.options.one_restart => {
+                Some(self.lab.kafka_beside(from, self.options.to).await?)
+            }
             _ if self.options.straight_to_4 => Some(self.lab.kafka(Release::V4).await?),
             // Kafka's own controllers have the same release.
             _ if self.options.whose == Whose::Kafkas => None,
@@ -508,6 +570,10 @@ impl Script<'_> {
         if self.options.kill_leaders && phase.is_governed() {
             self.kill_leader(phase).await?;
             self.online().await?;
+        }
+        if self.options.kill_leaders && phase == Phase::Rolling && self.options.protocol.needs_agent() {
+            self.elect_preferred_leaders().await?;
+            self.kill_brokers(phase).await?;
         }
         if self.options.pause_leaders && phase.is_governed() {
             self.pause_leader(phase).await?;
@@ -658,6 +724,13 @@ impl Script<'_> {
         });
         self.online().await?;
         self.verify(Phase::DualWrite).await?;
+        // For old releases it goes on to the end, so that one run shows both ways.
+        let is_old = self.options.protocol.needs_agent();
+        for phase in Phase::ALL.into_iter().filter(|it| is_old && *it > Phase::DualWrite) {
+            self.part(format!("{phase}, the second time"));
+            self.enter(phase).await?;
+            self.online().await?;
+        }
         self.workload.healthy()
     }
 }

@@ -9,6 +9,7 @@ use zk2kraft::cli::columns;
 use super::OnlineOptions;
 use super::franz_go::FranzGoResult;
 use super::settings::SettingsChanged;
+use super::stored::Stored;
 use super::tools::Online;
 use super::workload::{Outcome, Pause};
 
@@ -98,6 +99,7 @@ pub(super) struct Report {
     clients: Option<Outcome>,
     /// The settings that were changed continuously, if requested.
     settings: Option<SettingsChanged>,
+    stored: Stored,
 }
 
 /// The longest pause of a phase, as measured by `of`.
@@ -132,7 +134,12 @@ impl Report {
             ended_early: failures.iter().flat_map(zk2kraft::wording::FailureText::lines).collect(),
             clients,
             settings,
+            stored: Stored::default(),
         }
+    }
+
+    pub(super) fn with_stored(self, stored: Stored) -> Self {
+        Self { stored, ..self }
     }
 
     pub(super) fn lines(&self) -> Vec<String> {
@@ -176,6 +183,12 @@ impl Report {
                 counts.transactions,
             )
         }));
+        let Stored { commits, coordinator_changes, equal_partitions, broken } = &self.stored;
+        lines.push(format!(
+            "offsets: {commits} commits acknowledged, read back through {coordinator_changes} changes of coordinator; \
+             replicas: equal on disk in {equal_partitions} partitions; {} faults in these",
+            broken.len()
+        ));
         lines.extend(self.settings.as_ref().map(|SettingsChanged { sent, acknowledged, broken }| {
             let broken = broken.len();
             format!("settings: {sent} changes sent, {acknowledged} acknowledged; {broken} settings have an inconsistent value")
@@ -194,6 +207,11 @@ impl Report {
         let phases = self.phases.iter().flat_map(|phase| phase.broken.clone());
         let clients = self.clients.iter().flat_map(|clients| clients.broken.clone());
         let settings = self.settings.iter().flat_map(|settings| settings.broken.clone());
-        phases.chain(self.ended_early.clone()).chain(clients).chain(settings).collect()
+        phases
+            .chain(self.ended_early.clone())
+            .chain(clients)
+            .chain(settings)
+            .chain(self.stored.broken.iter().cloned())
+            .collect()
     }
 }

@@ -10,6 +10,7 @@ use futures::future::LocalBoxFuture;
 use self::report::ScenarioReport;
 use super::{Findings, Lab};
 use crate::harness::Run;
+use crate::kafka::Release;
 use crate::own;
 
 /// The options of a part that has scenarios.
@@ -19,6 +20,8 @@ pub struct ScenarioOptions {
     pub names: Vec<String>,
     /// The build of zk2kraft to test; by default the one in this program.
     pub program: Option<PathBuf>,
+    /// The release of brokers on ZooKeeper; by default 3.9.
+    pub from: Option<Release>,
 }
 
 /// A fault or an attack, and how to provoke it.
@@ -72,7 +75,8 @@ impl Catalog {
         let mut reports = Vec::new();
         for scenario in self.choose(options, quick) {
             lab.note(format_args!("{}:", scenario.name));
-            let run = Run::new(Lab::new(lab.shell())?, scenario.name, &program, quick)?;
+            let run = Run::new(Lab::new(lab.shell())?, scenario.name, &program, quick)?
+                .starting_from(options.from.unwrap_or(Release::V3_9));
             let ended = (scenario.run)(&run).await;
             let mut report = ScenarioReport::new(scenario, run.checks(), ended.err(), run.seconds());
             if !report.holds() {
@@ -99,7 +103,7 @@ mod tests {
     use crate::interop::kinds::KINDS;
 
     fn options(names: &[&str]) -> ScenarioOptions {
-        ScenarioOptions { names: names.iter().map(|&name| name.to_owned()).collect(), program: None }
+        ScenarioOptions { names: names.iter().map(|&name| name.to_owned()).collect(), ..ScenarioOptions::default() }
     }
 
     #[test]

@@ -2,9 +2,11 @@
 //!
 //! Source: KIP-866, the driver's states. Checked here: ZooKeeper gets no metadata from us before the log's state is
 //! MIGRATION. The other half, that batches and syncs are only handed over in the right states, is checked at the port
-//! (`sim/store.rs`).
+//! (`sim/store.rs`). The copy may raise the counter of producer ids, which only makes brokers skip some; MIG-14 judges that.
 
 use metadata_core::record::ZkMigrationState;
+use store_zk::client::ZkOp;
+use store_zk::znode::path::PRODUCER_IDS;
 
 use super::{Broken, Invariant};
 use crate::sim::truth::MultiStep;
@@ -21,7 +23,8 @@ impl Invariant for NoDeltaBeforeItsTime {
     }
 
     fn multi(&mut self, step: &MultiStep<'_>) -> Broken {
-        let content = step.content();
+        let is_reservation = |op: &&ZkOp| op.path() == PRODUCER_IDS && !matches!(op, ZkOp::Check { .. });
+        let content = step.content() - step.ops.iter().filter(is_reservation).count();
         if step.by.is_some() && content > 0 && step.log.state() != ZkMigrationState::Migration {
             return Err(format!(
                 "{content} ops of metadata were applied while the log is in state {}",

@@ -56,6 +56,8 @@ pub(super) struct Cluster {
     pub(super) must_be_refused: bool,
     /// Whether the operator knows that two controllers may be active, and so restarts no broker.
     pub(super) has_two_controllers: bool,
+    /// Whether brokers in ZooKeeper mode speak protocol 2.8, and so take their producer ids from ZooKeeper themselves.
+    pub(super) has_old_protocol: bool,
     /// How many producers each broker gets in a round.
     new_producers: u32,
     rounds: u64,
@@ -91,6 +93,7 @@ impl Cluster {
             judge: Judge::new(partitions),
             must_be_refused: false,
             has_two_controllers: false,
+            has_old_protocol: Random::of(seed, "sim protocol", 0).percent(30),
             new_producers: random.pick([0, 2, 30]),
             rounds: 0,
             messages: 0,

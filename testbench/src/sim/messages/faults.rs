@@ -274,6 +274,7 @@ impl Faults {
                 let Some(backup) = self.backup.take().filter(|_| is_in_step(cluster, controllers)) else { return };
                 cluster.brokers.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| cluster.end_session(id));
                 cluster.net.zookeeper.restore(&backup);
+                cluster.judge.was_restored = true;
                 return cluster.net.state().trace.count(RESTORE, "every session has ended");
             }
             (Fault::RemovedController, _) => {

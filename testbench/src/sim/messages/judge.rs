@@ -129,6 +129,9 @@ pub(super) struct Judge {
     /// The partition epochs at which leaders have asked for another ISR.
     proposed: BTreeSet<(Uuid, i32, i32)>,
     producer_ids: Vec<(i32, Range<i64>)>,
+    blocks_from_zookeeper: Vec<Range<i64>>,
+    /// Whether ZooKeeper was restored from a backup.
+    pub(super) was_restored: bool,
     /// The highest `retention.ms` in the log. Clients only raise it.
     retention: u64,
 }
@@ -148,6 +151,8 @@ impl Judge {
             permitted: None,
             proposed: BTreeSet::new(),
             producer_ids: Vec::new(),
+            blocks_from_zookeeper: Vec::new(),
+            was_restored: false,
             retention: 0,
         }
     }
@@ -188,6 +193,14 @@ impl Judge {
         for topic in &request.topics {
             self.proposed
                 .extend(topic.partitions.iter().map(|it| (topic.topic_id, it.partition_index, it.partition_epoch)));
+        }
+    }
+
+    /// After a restore ZooKeeper repeats the blocks that it has given since the backup, whoever the controller is. Those are left out.
+    pub(super) fn note_producer_ids_from_zookeeper(&mut self, broker: i32, block: Range<i64>) {
+        if !(self.was_restored && self.blocks_from_zookeeper.contains(&block)) {
+            self.blocks_from_zookeeper.push(block.clone());
+            self.note_producer_ids(broker, block);
         }
     }
 

@@ -186,6 +186,16 @@ impl Cluster {
         }
     }
 
+    /// Broker `id` takes a block without any controller (`ZkProducerIdManager`); `None` without a session.
+    pub(super) fn take_producer_ids(&mut self, id: i32) -> Option<Range<i64>> {
+        self.brokers.get(&id)?.session.as_ref()?;
+        let start = self.znodes().next_producer_id;
+        let block = start..start + BLOCK;
+        self.net.zookeeper.foreign(vec![ZkOp::set_data(PRODUCER_IDS, block_json(id, &block), None)]).ok()?;
+        self.judge.note_producer_ids_from_zookeeper(id, block.clone());
+        Some(block)
+    }
+
     /// Broker `at` answers AllocateProducerIds.
     pub(super) fn allocate_producer_ids(&mut self, at: i32, from: (i32, i64)) -> Result<Range<i64>, KafkaError> {
         let start = self.znodes().next_producer_id;

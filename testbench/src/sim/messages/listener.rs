@@ -62,11 +62,18 @@ async fn converse(cluster: SharedState<Cluster>, id: i32, mut stream: Box<dyn St
 }
 
 fn answer(cluster: &mut Cluster, id: i32, request: RequestFrame) -> Option<Bytes> {
+    let has_old_protocol = cluster.has_old_protocol;
     let broker = cluster.brokers.get_mut(&id)?;
     let run = broker.run.as_mut()?;
     let response = match (request.api, run.mode) {
         (ApiKey::ApiVersions, _) => request.answer(|_: ApiVersionsRequest| api_versions()),
-        (ApiKey::DescribeConfigs, _) => request.answer(|it: DescribeConfigsRequest| describe(BrokerId(id), &it)),
+        (ApiKey::DescribeConfigs, _) => request.answer(|it: DescribeConfigsRequest| {
+            let mut described = describe(BrokerId(id), &it);
+            let configs = described.results.iter_mut().flat_map(|it| &mut it.configs);
+            let protocol = configs.filter(|it| has_old_protocol && it.name.as_str() == "inter.broker.protocol.version");
+            protocol.for_each(|it| it.value = Some("2.8-IV1".into()));
+            described
+        }),
         (ApiKey::Metadata, _) => request.answer(|it: MetadataRequest| metadata(run, it)),
         (ApiKey::OffsetForLeaderEpoch, _) => request.answer(|it: OffsetForLeaderEpochRequest| end_offsets(broker, it)),
         (ApiKey::InitProducerId, _) => request.answer(|_: InitProducerIdRequest| match run.producer_ids.hand_out() {

@@ -112,6 +112,11 @@ impl Sender<'_> {
             sleep(ROUND).await;
             let wanted = self.with_run(|run| (run.is_serving && run.producer_ids.wants_more()).then_some(run.epoch))?;
             let Some(epoch) = wanted else { continue };
+            if self.mode == Mode::ZooKeeper && self.cluster.lock().has_old_protocol {
+                let block = self.cluster.lock().take_producer_ids(self.id);
+                self.with_run(|run| block.into_iter().for_each(|block| run.producer_ids.take(block)))?;
+                continue;
+            }
             let request = AllocateProducerIdsRequest::default().with_broker_id(self.id.into()).with_broker_epoch(epoch);
             if let Some(answer) = self.ask(&request, 0, |answer| answer.error_code).await {
                 let block = answer.producer_id_start.0..answer.producer_id_start.0 + i64::from(answer.producer_id_len);

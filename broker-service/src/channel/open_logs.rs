@@ -1,0 +1,86 @@
+//! Makes brokers of Kafka 2.8 and 3.0 open a replica's log before they get a request about it (`ReplicaManager.becomeLeaderOrFollower`).
+//!
+//! | while a log is not open | without this |
+//! | --- | --- |
+//! | 2.8 neither compares nor stores the topic id | after a restart it would use a deleted topic's messages for a new one of that name; and a new replica would have no `partition.metadata`, so that Kafka 4 sets it aside |
+//! | both mark the replica as offline if they ignore its state | after the question that precedes a deletion it could be neither deleted nor created again |
+//!
+//! A LeaderAndIsr without a leader and without a topic id opens or creates the log, and changes nothing else. The broker logs an error for
+//! each such partition in `state-change.log`, so this is done once for each on a connection.
+
+use std::collections::BTreeSet;
+
+use kafka_config::BrokerRelease;
+use kafka_protocol::messages::leader_and_isr_request::{LeaderAndIsrPartitionState, LeaderAndIsrTopicState};
+use kafka_protocol::messages::{LeaderAndIsrRequest, LeaderAndIsrResponse};
+use metadata_core::id::NodeId;
+use uuid::Uuid;
+
+use super::link::Link;
+use super::release::ControlVersions;
+use super::trouble::Trouble;
+use crate::convert::{broker, node};
+
+/// The replicas that were opened over one connection, by topic id and partition.
+#[derive(Debug, Default)]
+pub(super) struct OpenedLogs(BTreeSet<(Uuid, i32)>);
+
+impl OpenedLogs {
+    /// The request that opens the other logs of `request` at broker `at`; `None` if there are none. They count as open afterwards.
+    fn open_for(&mut self, request: &LeaderAndIsrRequest, at: NodeId) -> Option<LeaderAndIsrRequest> {
+        let leaderless = |partition: &LeaderAndIsrPartitionState| {
+            LeaderAndIsrPartitionState::default()
+                .with_partition_index(partition.partition_index)
+                .with_leader(broker(NodeId::NONE))
+                .with_replicas(vec![broker(at)])
+                .with_is_new(partition.is_new)
+        };
+        let topics = request.topic_states.iter().filter_map(|topic| {
+            let closed = topic.partition_states.iter().filter(|it| self.0.insert((topic.topic_id, it.partition_index)));
+            let closed = Some(closed.map(leaderless).collect::<Vec<_>>()).filter(|it| !it.is_empty())?;
+            Some(
+                LeaderAndIsrTopicState::default()
+                    .with_topic_name(topic.topic_name.clone())
+                    .with_partition_states(closed),
+            )
+        });
+        let opening = LeaderAndIsrRequest::default()
+            .with_controller_id(request.controller_id)
+            .with_controller_epoch(request.controller_epoch)
+            .with_broker_epoch(request.broker_epoch)
+            .with_topic_states(topics.collect());
+        Some(opening).filter(|it| !it.topic_states.is_empty())
+    }
+
+    /// Forgets the replicas in a request, because they may be deleted.
+    pub(super) fn forget(&mut self, request: &LeaderAndIsrRequest) {
+        for topic in &request.topic_states {
+            for partition in &topic.partition_states {
+                self.0.remove(&(topic.topic_id, partition.partition_index));
+            }
+        }
+    }
+}
+
+/// Sends LeaderAndIsr to broker `to`, in the way that its release needs.
+pub(super) async fn send_leader_and_isr(
+    link: &mut Link,
+    to: NodeId,
+    request: &mut LeaderAndIsrRequest,
+) -> Result<LeaderAndIsrResponse, Trouble> {
+    let own = node(request.controller_id);
+    let release = link.read_release(own).await?;
+    let version = ControlVersions::of(release).leader_and_isr;
+    if release < BrokerRelease::V3_2 {
+        // They know no recovery (KIP-704). The first change of the ISR ends it in the log.
+        let partitions = request.topic_states.iter_mut().flat_map(|topic| &mut topic.partition_states);
+        partitions.for_each(|partition| partition.leader_recovery_state = 0);
+    }
+    if release <= BrokerRelease::V3_0
+        && let Some(opening) = link.opened_logs.open_for(request, to)
+    {
+        // Whatever it refuses here, it also refuses below.
+        link.ask(&opening, version, own).await?;
+    }
+    link.ask(request, version, own).await
+}

@@ -1,0 +1,158 @@
+//! Rules for the releases that brokers run, and for what only old ones obey (`docs/old-releases.md`).
+
+use broker_service::channel::keys::{MESSAGE_FORMAT, PROTOCOL_VERSION};
+use kafka_config::controller_config::keys;
+use kafka_config::{BrokerRelease, ProtocolVersion};
+use metadata_core::id::NodeId;
+use metadata_core::image::{ConfigResourceType, QuotaEntity};
+use metadata_core::shell_command;
+
+use crate::{Code, Facts, Finding, Procedure, Subject};
+
+const EXPORT: &str = "or stop the cluster, and use `zk2kraft export`";
+
+pub(super) fn unsupported_releases(Facts { brokers, controllers, .. }: &Facts) -> Vec<Finding> {
+    let finding = |(id, release): (&NodeId, &BrokerRelease)| {
+        let (cause, remedy) = match release {
+            BrokerRelease::Before2_1 => (
+                "which can replicate neither to Kafka 4 nor from it, and whose clients Kafka 4 may refuse",
+                "upgrade to Kafka 3.9 by its upgrade notes, with a rolling restart each for the release, the protocol and the message format; \
+                 then one more restart leads to Kafka 4"
+                    .to_owned(),
+            ),
+            BrokerRelease::V2_1 => (
+                "whose replicas have no topic ids, so Kafka 4 would set them aside, and beside which transactions would hang",
+                format!(
+                    "it takes three restarts of each broker: into Kafka 3.9 with its present {PROTOCOL_VERSION}, without that line, and into \
+                     KRaft mode. `zk2kraft report` has the plan; {EXPORT}"
+                ),
+            ),
+            _ if release.needs_agent() && controllers.procedure != Procedure::OneRestart => {
+                ("which has no migration mode that works", "leave out --migration-mode: one restart is enough".to_owned())
+            }
+            _ => return None,
+        };
+        Some(Finding::new(Code::BrokerTooOld, *id, format!("it runs {release}, {cause}"), remedy))
+    };
+    brokers.releases.iter().filter_map(finding).collect()
+}
+
+pub(super) fn releases_to_follow(Facts { brokers, controllers, .. }: &Facts) -> Vec<Finding> {
+    let version = controllers.metadata_version;
+    let finding = |(id, release): (&NodeId, &BrokerRelease)| match release.highest_metadata_version() {
+        Some(fits) if fits < version => Some(Finding::new(
+            Code::MetadataVersion,
+            *id,
+            format!("brokers in KRaft mode could not replicate from this release at metadata version {version}"),
+            format!("set {}={fits} in the controllers' file", keys::METADATA_VERSION),
+        )),
+        _ if (BrokerRelease::OLDEST_SUPPORTED..BrokerRelease::OLDEST_WITHOUT_AGENT).contains(release) => {
+            Some(Finding::new(
+                Code::OldRelease,
+                *id,
+                format!("it runs {release}, from which an unchanged broker in KRaft mode can't replicate"),
+                "with one restart, new brokers run with a small Java agent until the end of the migration. Without the agent it takes two, \
+             the first into Kafka 3.9. `migrate` does either: see docs/old-releases.md",
+            ))
+        }
+        _ => None,
+    };
+    brokers.releases.iter().filter_map(finding).collect()
+}
+
+/// The cause and the remedy if a message format has no leader epochs. From protocol 3.0 on brokers ignore that setting.
+pub(super) fn judge_message_format(key: &str, format: &str) -> Option<(String, String)> {
+    ProtocolVersion::parse(format).filter(|it| *it < ProtocolVersion::WITH_LEADER_EPOCHS).map(|_| {
+        let cause =
+            format!("{key} is {format}, which has no leader epochs, so replicas could come to differ unnoticed");
+        let how = if key == MESSAGE_FORMAT {
+            "from every broker's file, with one rolling restart"
+        } else {
+            "with kafka-configs.sh"
+        };
+        (cause, format!("make sure that no consumer is older than Kafka 0.11, then remove that setting {how}"))
+    })
+}
+
+pub(super) fn old_message_formats(Facts { brokers, image, .. }: &Facts) -> Vec<Finding> {
+    const KEY: &str = "message.format.version";
+    let is_obeyed = brokers.protocols.values().any(|protocol| protocol.is_before_3_0());
+    let configs = image.iter().filter(|_| is_obeyed).flat_map(|image| image.configs());
+    let of_topics = configs.filter(|(resource, _)| resource.resource_type == ConfigResourceType::Topic);
+    let found = of_topics.filter_map(|(topic, entries)| {
+        let (cause, remedy) = judge_message_format(KEY, entries.0.get(KEY)?)?;
+        Some(Finding::new(Code::MessageFormat, Subject::Topic(topic.name.to_string()), cause, remedy))
+    });
+    found.collect()
+}
+
+pub(super) fn static_quotas(Facts { brokers, image, .. }: &Facts) -> Vec<Finding> {
+    let any_client = QuotaEntity([("client-id".into(), None)].into());
+    let dynamic = image.as_ref().and_then(|image| image.quotas().get(&any_client));
+    let mut found = Vec::new();
+    for file in brokers.files.iter().filter(|_| brokers.old_release() == Some(BrokerRelease::V2_8)) {
+        for (key, quota) in
+            [("quota.producer.default", "producer_byte_rate"), ("quota.consumer.default", "consumer_byte_rate")]
+        {
+            let Some(rate) = file.config.get(key).filter(|_| dynamic.is_none_or(|it| !it.contains_key(quota))) else {
+                continue;
+            };
+            let command = shell_command!(
+                "kafka-configs.sh --bootstrap-server HOST:PORT --entity-type clients --entity-default --alter --add-config {}",
+                format!("{quota}={rate}")
+            );
+            let cause = format!("only Kafka 2 obeys {key}, so its clients will have no such quota after its restart");
+            found.push(Finding::new(Code::QuotaLapses, file.subject(), cause, command.to_string()));
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use BrokerRelease::{Before2_1, V2_1, V2_8, V3_0, V3_4, V3_5, V3_9};
+    use kafka_config::BrokerConfig;
+
+    use super::*;
+    use crate::{BrokerFile, Stage, check, check_all};
+
+    fn facts_with(release: BrokerRelease) -> Facts {
+        let mut facts = Facts::default();
+        facts.controllers.procedure = Procedure::OneRestart;
+        facts.brokers.releases.insert(NodeId(1), release);
+        facts
+    }
+
+    #[test]
+    fn each_release_is_told_its_way_and_only_one_without_a_way_stops_the_takeover() {
+        for (release, expected) in [
+            (Before2_1, Some((Code::BrokerTooOld, "upgrade notes"))),
+            (V2_1, Some((Code::BrokerTooOld, "three restarts"))),
+            (V2_8, Some((Code::OldRelease, "agent"))),
+            (V3_4, Some((Code::OldRelease, "agent"))),
+            (V3_5, Some((Code::MetadataVersion, "3.7-IV3"))),
+            (V3_9, None),
+        ] {
+            let facts = facts_with(release);
+            let found = [unsupported_releases(&facts), releases_to_follow(&facts)].concat();
+            assert!(found.iter().map(|it| it.code).eq(expected.map(|it| it.0)), "{release}: {found:?}");
+            assert!(found.iter().zip(expected).all(|(it, (_, words))| it.remedy.contains(words)), "{found:?}");
+            let is_refused = check(Stage::Takeover, &facts).iter().any(|it| found.contains(it));
+            assert_eq!(is_refused, release < V2_8, "{release}");
+        }
+        let mut with_migration_settings = facts_with(V3_4);
+        with_migration_settings.controllers.procedure = Procedure::MigrationMode;
+        assert_eq!(unsupported_releases(&with_migration_settings).len(), 1);
+    }
+
+    #[test]
+    fn a_quota_in_the_file_matters_only_if_the_release_obeys_it() {
+        for (release, is_named) in [(V2_8, true), (V3_0, false)] {
+            let mut facts = facts_with(release);
+            let config = BrokerConfig::parse("broker.id=1\nquota.producer.default=1000").unwrap();
+            facts.brokers.files.push(BrokerFile { name: "file".into(), config });
+            let remedy = check_all(&facts).into_iter().find(|it| it.code == Code::QuotaLapses).map(|it| it.remedy);
+            assert_eq!(remedy.is_some_and(|it| it.ends_with("producer_byte_rate=1000")), is_named, "{release}");
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! The active controller's entry in `/brokers/ids`, for brokers of Kafka 2.8. They look its address up there when they shut down, and
+//! without it they stop while they still lead partitions (`KafkaServer.controlledShutdown`).
+//!
+//! A claim creates it, in the chain's session, so it goes when the chain does. It is deleted before the role is given back, because
+//! the brokers' own controller would take it for a broker.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kafka_config::{BrokerRelease, OldestRelease};
+use metadata_core::error::Result;
+use metadata_core::id::NodeId;
+use metadata_core::image::Endpoint;
+
+use crate::client::{CreateMode, ZkCode, ZkError, ZkOp, ZkSession};
+use crate::error::zk_error;
+use crate::znode::broker::{encode_controller, is_controller};
+use crate::znode::path;
+
+/// Whether and how a controller registers in `/brokers/ids` while it holds the role. By default it doesn't.
+#[derive(Debug, Clone, Default)]
+pub struct ControllerRegistration {
+    /// Its addresses, by the name of the brokers' listener.
+    pub relays: BTreeMap<String, Endpoint>,
+    /// It only registers for Kafka 2.8, because tools that read `/brokers/ids` see one more broker.
+    pub oldest_release: OldestRelease,
+}
+
+impl ControllerRegistration {
+    /// The operations for the claim of controller `id`. They replace the entry of its earlier session, and leave a broker's alone.
+    pub(super) async fn plan(&self, session: &Arc<dyn ZkSession>, id: NodeId, secure: bool) -> Result<Vec<ZkOp>> {
+        if self.relays.is_empty() || self.oldest_release.get() > BrokerRelease::V2_8 {
+            return Ok(Vec::new());
+        }
+        let path = path::broker(id);
+        let (data, acl) = (encode_controller(&self.relays), super::acl_of(&path, secure));
+        let create = ZkOp::Create { path: path.clone(), data, acl, mode: CreateMode::Ephemeral };
+        match session.get_data(&path).await {
+            Ok(node) if is_controller(&node.data) => Ok(vec![ZkOp::delete(path, node.stat.version), create]),
+            Ok(_) => Ok(Vec::new()),
+            Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => Ok(vec![create]),
+            Err(error) => Err(zk_error("read of the controller's entry in /brokers/ids", error)),
+        }
+    }
+}

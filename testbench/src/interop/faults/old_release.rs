@@ -1,0 +1,175 @@
+//! The traps beside brokers of Kafka 2.8 (`docs/old-releases.md`).
+
+use controller::failure::Failure;
+use metadata_core::shell_command;
+
+use super::unanswered_rollback::producer_ids;
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
+use crate::kafka::{OffsetLedger, Release};
+
+const OFFSETS: &str = "__consumer_offsets";
+
+fn two_old_brokers() -> Setup {
+    Setup::brokers(2).release(Release::V2_8)
+}
+
+/// Kafka 4.1 and later write committed offsets in a format that coordinators before 3.4.1 can't read. They then serve the group as if it
+/// had none.
+pub(super) async fn run_with_offsets(run: &Run) -> Result<(), Failure> {
+    let setup =
+        two_old_brokers().setting("offsets.topic.num.partitions", "1").setting("offsets.topic.replication.factor", "2");
+    let mut cluster = Cluster::start(run, setup).await?;
+    cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
+    cluster.client.create_topic(0, OFFSETS, &[&[0, 1]]).await?;
+    let mut ledger = OffsetLedger::new(cluster.brokers.iter().map(|it| it.address.clone()).collect(), "orders");
+    cluster.take_over().await?;
+    cluster.move_to_kraft_mode(0, &[]).await?;
+    let lost = commit_and_hand_back(&mut cluster, &mut ledger).await?;
+    run.check(
+        "the old coordinator has the offset that the new one has written",
+        lost.is_empty(),
+        lost.first().map_or("it has", String::as_str),
+    );
+    cluster.brokers[0].start_in_kraft_mode().await?;
+    cluster.check_works().await?;
+    if run.quick {
+        return Ok(());
+    }
+
+    run.step("the same with an agent that leaves the format of offsets alone");
+    cluster.brokers[0].stop().await?;
+    let libs = cluster.brokers[0].kraft_mode_release.folder().join("lib");
+    let agent = run.lab.agent_folder(Release::V4);
+    run.shell(
+        &shell_command!("cd {} && sed -i '/agent.writeOlderOffsets/d' Agent.java && sh build.sh {}", agent, libs)
+            .to_string(),
+    )?;
+    cluster.brokers[0].start_in_kraft_mode().await?;
+    let lost = commit_and_hand_back(&mut cluster, &mut ledger).await?;
+    run.check(
+        "then the offset is lost, so this scenario can fail",
+        !lost.is_empty(),
+        lost.first().map_or("it is there", String::as_str),
+    );
+    Ok(())
+}
+
+/// Commits at broker 0, stops that, and returns what broker 1 lacks.
+async fn commit_and_hand_back(cluster: &mut Cluster<'_>, ledger: &mut OffsetLedger) -> Result<Vec<String>, Failure> {
+    cluster.elect_preferred_leader(OFFSETS, 0).await?;
+    until("the new broker acknowledges a commit", async || ledger.commit("billing", 0).await == Ok(0)).await?;
+    cluster.run.step("the new broker stops, and the old one becomes the coordinator");
+    cluster.brokers[0].stop().await?;
+    let mut lost = Vec::new();
+    until("the old broker answers for the group", async || match ledger.find_losses("billing").await {
+        Ok((1, losses)) => {
+            lost = losses;
+            true
+        }
+        _ => false,
+    })
+    .await?;
+    Ok(lost)
+}
+
+/// With protocol 2.8 a broker takes its producer ids from ZooKeeper, without its controller. If the log hands out the same ones, Kafka
+/// drops the messages of one of two producers as duplicates.
+pub(super) async fn run_with_producer_ids(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, two_old_brokers()).await?;
+    cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
+    let mut seen = std::collections::BTreeSet::new();
+    let mut check = async |cluster: &Cluster<'_>, when: &str| {
+        let mut twice = 0;
+        for id in [1, 0, 1] {
+            twice += producer_ids(cluster, id).await?.into_iter().filter(|it| !seen.insert(*it)).count();
+        }
+        run.check(
+            &format!("no producer id is handed out twice {when}"),
+            twice == 0,
+            format_args!("{twice} were, of {}", seen.len()),
+        );
+        Ok::<_, Failure>(())
+    };
+    check(&cluster, "on ZooKeeper").await?;
+    cluster.take_over().await?;
+    cluster.move_to_kraft_mode(0, &[]).await?;
+    check(&cluster, "half-way").await?;
+
+    run.step("the way back");
+    cluster.brokers[0].stop().await?;
+    cluster.brokers[0].forget_metadata()?;
+    cluster.brokers[0].start().await?;
+    cluster.wait_until_in_sync().await?;
+    cluster.operator.require(&["rollback"]).await?;
+    check(&cluster, "after the rollback").await?;
+
+    cluster.controllers.kill();
+    run.shell(&shell_command!("rm -r {}/controller-*/", cluster.controllers.folder).to_string())?;
+    cluster.take_over().await?;
+    cluster.move_to_kraft_mode(0, &[]).await?;
+    check(&cluster, "in a second migration").await?;
+    cluster.move_to_kraft_mode(1, &[]).await?;
+    cluster.operator.require(&["finalize", "--yes"]).await?;
+    check(&cluster, "after the finalization").await?;
+    cluster.check_works().await
+}
+
+/// A broker in KRaft mode without the agent could not replicate, and would write offsets that the old ones can't read.
+pub(super) async fn run_without_agent(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, two_old_brokers().log_dirs(2)).await?;
+    cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 100).await?;
+    cluster.take_over().await?;
+    let files = cluster.brokers.iter().flat_map(|it| ["orders-0", "orders-1"].map(|name| it.replica_dir(name)));
+    let lacking = files.filter(|dir| !dir.as_ref().is_ok_and(|it| it.join("partition.metadata").exists())).count();
+    run.check(
+        "after the takeover every replica has its topic's id on disk",
+        lacking == 0,
+        format_args!("{lacking} lack it"),
+    );
+
+    let next = cluster.next_with_patience(0, &[]).await?;
+    run.check("`next` names the agent", next.succeeded() && next.text.contains("zk2kraft tool agent"), &next);
+    cluster.brokers[0].stop().await?;
+    let log = run.shell("cat broker-0.log")?;
+    run.check(
+        "Kafka 2.8 finds our controller for its controlled shutdown",
+        log.contains("Controlled shutdown succeeded"),
+        "by its log",
+    );
+
+    run.step("the broker starts in KRaft mode without the agent");
+    let (plain, file) = (run.lab.kafka(Release::V4).await?, cluster.brokers[0].kraft_mode_file());
+    cluster.brokers[0].launch_release(&plain, Some(file))?;
+    let is_told = eventually(2 * REACTION_MAX, async || {
+        cluster.operator.run(&["status"]).await.is_ok_and(|it| it.text.contains("agent"))
+    })
+    .await;
+    run.check("`status` says that it lacks the agent", is_told, cluster.operator.run(&["status"]).await?);
+    let seen = cluster.client.metadata(1).await.map_err(Failure::failed)?;
+    let is_harmless = !seen.brokers.contains_key(&0) && seen.partitions.iter().all(|it| it.leader == Some(1));
+    run.check(
+        "clients don't see it, and it leads nothing",
+        is_harmless,
+        format_args!("brokers {:?}", seen.brokers.keys()),
+    );
+
+    run.step("and with it");
+    cluster.brokers[0].kill(&cluster.zookeeper).await?;
+    cluster.brokers[0].start_in_kraft_mode().await?;
+    cluster.wait_for_broker(0).await?;
+
+    run.step("it goes back, and forward again with new ids for its disks");
+    cluster.brokers[0].stop().await?;
+    cluster.brokers[0].forget_metadata()?;
+    cluster.brokers[0].start().await?;
+    cluster.wait_until_in_sync().await?;
+    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.move_to_kraft_mode(1, &[]).await?;
+    cluster.operator.require(&["finalize", "--yes"]).await?;
+    run.step("after the finalization it starts without the agent");
+    cluster.brokers[0].stop().await?;
+    let file = cluster.brokers[0].kraft_mode_file();
+    cluster.brokers[0].launch_release(&plain, Some(file))?;
+    cluster.brokers[0].wait_until_started().await?;
+    cluster.check_works().await
+}

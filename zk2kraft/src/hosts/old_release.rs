@@ -1,0 +1,94 @@
+//! What a broker's machine needs beside releases before 3.5: the Java agent, or a restart into Kafka 3.9 first.
+
+use std::time::SystemTime;
+
+use checks::{MachineFacts, MachineFault};
+use controller::failure::Failure;
+use kafka_config::Properties;
+use kafka_config::kraft_mode::KafkaRelease;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
+
+use super::BrokerHost;
+use super::broker_service::{INTERIM_DROP_IN, make_drop_in};
+use super::inspection::{add_report, add_unloaded_classes, describe_failure, load_classes};
+use crate::agent::{SOURCES, find_reason};
+use crate::machine::{ScriptOutput, encode};
+use crate::setup::FILE_NAME;
+
+/// The call that builds the agent in a temporary folder, and reports why if that fails.
+pub(super) fn build_agent() -> ShellCommand {
+    let [java, build] = SOURCES.map(|(_, text)| encode(text));
+    shell_command!("build_agent {} {}", java, build)
+}
+
+impl BrokerHost<'_> {
+    /// Why the broker could not be started with the agent, by the output of a script that has called [`build_agent`].
+    pub(super) fn judge_agent(&self, output: &ScriptOutput) -> Option<MachineFault> {
+        let why = match &self.file.brokers.agent {
+            None => format!("{FILE_NAME} does not allow it, because it lacks brokers.agent"),
+            Some(_) if output.has("agent-built") => return None,
+            Some(_) => find_reason(&output.text("agent-refused")),
+        };
+        Some(MachineFault::NoAgent(why))
+    }
+
+    /// Has the broker start without the agent from now on, and deletes that. The process that runs is not touched.
+    ///
+    /// # Errors
+    /// The machine can't be reached, or a command fails.
+    pub(crate) async fn remove_agent(&self) -> Result<(), Failure> {
+        let call = shell_command!("start_without_agent {}", encode(self.derive_drop_in(false)));
+        self.found.machine.run(&self.script().then(call)).await.map(drop)
+    }
+
+    /// Looks for whatever would keep the broker from starting with the release in this folder, in ZooKeeper mode.
+    pub(crate) async fn inspect_interim_release(&self, release: &str) -> Vec<MachineFault> {
+        let mut facts = MachineFacts::new(self.host(), Some(self.id));
+        let mut upgraded = self.config().written().clone();
+        // The upgrade replaces the only one of Kafka's own classes that is gone.
+        if upgraded.get("authorizer.class.name").is_some_and(|class| class.trim().starts_with("kafka.security.")) {
+            upgraded.remove("authorizer.class.name");
+        }
+        let classes = self.list_classes(&upgraded, &mut facts).await;
+        let script = self
+            .script()
+            .with("release", release)
+            .then(shell_command!("inspect_machine \"$log_dir\"; find_user; find_java"));
+        let output = match self.found.machine.run(&script.then(load_classes(&classes))).await {
+            Ok(output) => output,
+            Err(failure) => return vec![describe_failure(&failure)],
+        };
+        add_report(&mut facts, &output, [].into(), SystemTime::now());
+        if !facts.release.is_some_and(|it| it.parse().is_ok_and(|it: KafkaRelease| !it.is_4())) {
+            let remedy = format!("unpack it there, or correct brokers.interim_release in {FILE_NAME}");
+            return vec![MachineFault::Unusable {
+                cause: format!("it has no release of Kafka 3.9 in {release}"),
+                remedy,
+            }];
+        }
+        let mut faults = Vec::new();
+        add_unloaded_classes(&mut faults, &output, classes);
+        faults
+    }
+
+    /// Appends these lines to the broker's file, and restarts it in ZooKeeper mode with the release in this folder.
+    ///
+    /// # Errors
+    /// The machine can't be reached, or a command fails.
+    pub(crate) async fn restart_with_interim_release(&self, release: &str, lines: &Properties) -> Result<(), Failure> {
+        let drop_in = make_drop_in(&self.unit, release).unwrap_or_default();
+        let call = shell_command!(
+            "restart_with_interim_release {} {} {}",
+            encode(lines.text()),
+            INTERIM_DROP_IN,
+            encode(drop_in)
+        );
+        let script = self.script_with_commands(self.file.commands.start_old_broker.as_ref()).then(call);
+        self.found.machine.run_to_end(&script).await.map(drop).map_err(|failure| {
+            failure
+                .while_doing(format!("broker {} was not restarted with the release in {release}", self.id))
+                .next("fix that, then run the same command again: it goes on with this broker")
+        })
+    }
+}

@@ -1,0 +1,147 @@
+//! The way without the agent: before the takeover, brokers of Kafka 2.8 to 3.4 are restarted into Kafka 3.9, one at a time. They stay on
+//! ZooKeeper under their own controller, and keep their protocol.
+
+use checks::{Code, Facts, Stage, check, grouped};
+use controller::failure::Failure;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use kafka_config::Properties;
+use metadata_core::id::NodeId;
+use tokio::time::{Instant, sleep};
+
+use super::{LOOK_EVERY, Migration};
+use crate::hosts::BrokerHost;
+use crate::machine::AT_ONCE;
+use crate::preflight::CheckArgs;
+use crate::roll::{RollOrder, Waits, too_few_replicas};
+use crate::wording::counted;
+
+/// While one of these is found, a restart could take a partition offline.
+const UNSETTLED: [Code; 4] =
+    [Code::BrokerAbsent, Code::PartitionOffline, Code::PartitionUnderReplicated, Code::ReassignmentUnderWay];
+
+/// A broker that was killed stays in the ISRs until the controller has reacted to the end of its session.
+const CALM_LOOKS: u32 = 3;
+
+fn describe_findings(facts: &Facts, codes: &[Code]) -> Vec<String> {
+    let mut found = check(Stage::Report, facts);
+    found.retain(|it| codes.contains(&it.code));
+    grouped(&found).iter().map(|it| format!("{}: {}", it.whom(), it.cause)).collect()
+}
+
+fn list_old_brokers(facts: &Facts) -> Vec<NodeId> {
+    facts.brokers.releases.iter().filter(|(_, release)| release.needs_agent()).map(|(id, _)| *id).collect()
+}
+
+/// Why no broker can be stopped now. Those in `restarted` must be back with the new release.
+fn find_obstacles(facts: &Facts, restarted: &[NodeId]) -> Vec<String> {
+    let brokers = &facts.brokers;
+    let silent = brokers.running.iter().chain(restarted).filter(|id| !brokers.protocols.contains_key(id));
+    let mut reasons: Vec<_> = silent.map(|id| format!("broker {id} does not answer")).collect();
+    reasons.dedup();
+    let unchanged = list_old_brokers(facts).into_iter().filter(|id| restarted.contains(id));
+    reasons.extend(unchanged.map(|id| format!("broker {id} still runs its old release")));
+    reasons.extend(
+        facts.image.is_none().then(|| "the metadata in ZooKeeper can't be read: run `zk2kraft check`".to_owned()),
+    );
+    reasons.extend(describe_findings(facts, &UNSETTLED));
+    reasons
+}
+
+impl Migration<'_> {
+    /// Does nothing unless `zk2kraft.toml` names an interim release, and a broker needs it.
+    pub(super) async fn upgrade_old_brokers(&self, order: &RollOrder) -> Result<(), Failure> {
+        let file = &self.setup.file;
+        let Some(release) = &file.brokers.interim_release else { return Ok(()) };
+        let cluster = CheckArgs::of_setup(self.setup.clone()).await?;
+        let reading = stream::iter(file.brokers.hosts.keys().map(|id| BrokerHost::read(file, NodeId(*id))));
+        let hosts: Vec<_> = reading.buffered(AT_ONCE).try_collect().await?;
+        let mut restarted = Vec::new();
+        // An earlier run may have ended between the stop and the start.
+        for host in hosts.iter().filter(|it| it.is_upgrade_begun && !it.is_running()) {
+            self.shell.say_with_time(format_args!("broker {} is down, and is being started with Kafka 3.9", host.id));
+            host.restart_with_interim_release(release, &Properties::new()).await?;
+            restarted.push(host.id);
+        }
+        let is_begun = hosts.iter().any(|it| it.is_upgrade_begun);
+        if !is_begun && self.is_large.get().is_none() {
+            self.check().await?;
+        }
+        let mut facts = self.wait_until_calm(&cluster, &hosts, &restarted, order).await?;
+        let old = list_old_brokers(&facts);
+        if old.is_empty() {
+            return Ok(());
+        }
+        let held_back = describe_findings(&facts, &[Code::TooFewReplicas]);
+        if !held_back.is_empty() && !order.question.despite_partitions {
+            return Err(too_few_replicas("no broker was restarted, because some can't be spared", held_back));
+        }
+        let plan = format!(
+            "{} will be restarted with the release in {release}, one by one, and stay on ZooKeeper. `rollback` does not undo this.",
+            counted(old.len(), "broker")
+        );
+        self.ask(&[plan], "Type yes to restart them:", "no broker was restarted").await?;
+        while let Some(id) = list_old_brokers(&facts).first().copied() {
+            let host = BrokerHost::read(file, id).await?;
+            let (old, protocol) = (facts.brokers.releases[&id], facts.brokers.protocols[&id]);
+            self.shell.say_with_time(format_args!("broker {id} is being restarted with Kafka 3.9"));
+            host.restart_with_interim_release(release, &host.config().list_lines_for_upgrade(old, protocol)).await?;
+            restarted.push(id);
+            facts = self.wait_until_calm(&cluster, &hosts, &restarted, order).await?;
+        }
+        self.shell.say_with_time("no broker runs a release before 3.5 any longer");
+        self.check().await
+    }
+
+    /// Returns the facts once every broker answers, and every replica is in sync.
+    async fn wait_until_calm(
+        &self,
+        cluster: &CheckArgs,
+        hosts: &[BrokerHost<'_>],
+        restarted: &[NodeId],
+        order: &RollOrder,
+    ) -> Result<Facts, Failure> {
+        let (mut waits, mut calm_looks) = (Waits::begin(Instant::now()), 0);
+        loop {
+            let facts = cluster.gather(self.shell).await?.1.facts;
+            let reasons = find_obstacles(&facts, restarted);
+            calm_looks = if reasons.is_empty() { calm_looks + 1 } else { 0 };
+            if calm_looks == CALM_LOOKS {
+                return Ok(facts);
+            }
+            if let Some(host) = hosts.iter().find(|it| !reasons.is_empty() && restarted.last() == Some(&it.id)) {
+                host.check_still_runs().await?;
+            }
+            if let Some(told) = waits.go_on(&reasons, order.within, Instant::now())?.filter(|it| !it.is_empty()) {
+                self.shell.say_with_time(format_args!("waiting: {told}"));
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_config::BrokerRelease::{V2_8, V3_9};
+    use kafka_config::ProtocolVersion;
+    use metadata_core::image::MetadataImage;
+
+    use super::*;
+
+    #[test]
+    fn the_next_restart_waits_for_whatever_is_unknown() {
+        let (id, empty) = (NodeId(1), || Some(MetadataImage::empty()));
+        for (is_running, release, image, expected) in [
+            (true, Some(V3_9), empty(), ""),
+            (true, Some(V2_8), empty(), "broker 1 still runs its old release"),
+            (true, None, empty(), "broker 1 does not answer"),
+            (false, None, empty(), "broker 1 does not answer"),
+            (true, Some(V3_9), None, "the metadata in ZooKeeper can't be read: run `zk2kraft check`"),
+        ] {
+            let mut facts = Facts { image, ..Facts::default() };
+            facts.brokers.running.extend(is_running.then_some(id));
+            facts.brokers.releases.extend(release.map(|it| (id, it)));
+            facts.brokers.protocols.extend(release.map(|_| (id, ProtocolVersion(2, 8))));
+            assert_eq!(find_obstacles(&facts, &[id]).join("; "), expected);
+        }
+    }
+}

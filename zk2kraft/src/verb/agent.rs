@@ -1,0 +1,25 @@
+//! `zk2kraft tool agent`: builds the Java agent, for operators who restart brokers themselves.
+
+use std::path::PathBuf;
+
+use crate::cli::{Outcome, VerbResult};
+use crate::restart::find_libs;
+
+#[derive(clap::Args)]
+pub struct Args {
+    /// The folder of the Kafka release that the brokers will run
+    #[arg(long, value_name = "DIR")]
+    kafka: PathBuf,
+
+    /// The folder for its source and its jar
+    #[arg(long, value_name = "DIR")]
+    to: PathBuf,
+}
+
+pub(crate) fn run(args: &Args) -> VerbResult {
+    let jar = crate::agent::build(&find_libs(&args.kafka)?, &args.to)?.display().to_string();
+    Ok(Outcome::done()
+        .say(format!("built {jar}; it works with the release in {}", args.kafka.display()))
+        .say(format!("until the migration is finalized, start each broker in KRaft mode with this first in KAFKA_OPTS: -javaagent:{jar}"))
+        .field("jar", jar))
+}
