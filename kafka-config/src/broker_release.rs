@@ -47,6 +47,13 @@ impl BrokerRelease {
         self < Self::OLDEST_WITHOUT_AGENT
     }
 
+    /// The newest `message.format.version` that it can read, if it needs the agent. It does not start beside a topic with a later one.
+    pub fn newest_message_format(self) -> Option<ProtocolVersion> {
+        let minor =
+            [Self::V3_0, Self::V3_1, Self::V3_2, Self::V3_3, Self::V3_4].into_iter().zip(0..).find(|it| it.0 == self);
+        self.needs_agent().then(|| minor.map_or(ProtocolVersion(2, 8), |(_, minor)| ProtocolVersion(3, minor)))
+    }
+
     /// The highest metadata version at which it understands the Fetch of brokers in KRaft mode, which don't ask for a leader's versions
     /// (`MetadataVersion.fetchRequestVersion`). `None` if there is no limit, or if the agent makes them ask.
     pub fn highest_metadata_version(self) -> Option<MetadataVersion> {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kafka_config::ProtocolVersion;
 use kafka_config::definitions::{
     ConfigDefs, Reason, check_topic_in_zookeeper_mode, check_topic_whole, check_whole_bytes,
 };
@@ -141,6 +142,12 @@ fn check_topic(
     // Until the finalization any broker may go back to ZooKeeper mode.
     if image.zk_migration_state() == ZkMigrationState::Migration {
         check_topic_in_zookeeper_mode(after)?;
+        let format = after.get("message.format.version").and_then(|it| ProtocolVersion::parse(it));
+        if let Some((format, _)) = format.zip(defaults.newest_message_format).filter(|(format, newest)| format > newest)
+        {
+            let conflict = format!("message.format.version is {format}, with which the oldest broker would not start");
+            return Err(Reason::Conflict { conflict, remedy: "leave it out" });
+        }
     }
     check_topic_whole(before, after, &defaults.inherited(image), defaults.remote_storage)?;
     check_for_target(defaults.target, ConfigResourceType::Topic, before, after)

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kafka_config::ProtocolVersion;
 use kafka_config::definitions::{InheritedConfigs, RemoteStorage};
 use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId};
@@ -29,6 +30,8 @@ pub struct TopicDefaults {
     pub remote_storage: RemoteStorage,
     /// The release that must be able to start with every config that clients set.
     pub target: TargetRelease,
+    /// The newest `message.format.version` that every broker on ZooKeeper can read; `None` if any will do.
+    pub newest_message_format: Option<ProtocolVersion>,
     /// This controller's id: topics inherit its dynamic configs, where those apply to topics.
     pub controller: Option<NodeId>,
     /// The brokers' configs that topics inherit, as in the controller's configuration file, for example
@@ -44,6 +47,7 @@ impl Default for TopicDefaults {
             replication_factor: 1,
             remote_storage: RemoteStorage::Disabled,
             target: TargetRelease::default(),
+            newest_message_format: None,
             controller: None,
             configs: BTreeMap::new(),
         }

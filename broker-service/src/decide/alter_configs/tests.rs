@@ -162,3 +162,21 @@ fn only_a_new_value_that_the_target_release_refuses_is_refused() {
         assert_eq!([TargetRelease::Kafka4, TargetRelease::Kafka3_9].map(is_refused), [is_refused_for_4, false]);
     }
 }
+
+#[test]
+fn no_topic_gets_a_message_format_that_an_old_broker_does_not_know() {
+    use kafka_config::BrokerRelease::{V2_8, V3_0, V3_3, V3_9};
+    for (oldest, format, is_refused) in [
+        (V2_8, "2.8-IV1", false),
+        (V2_8, "3.0", true),
+        (V3_0, "3.0-IV1", false),
+        (V3_3, "3.4", true),
+        (V3_9, "3.9", false),
+    ] {
+        let defaults =
+            TopicDefaults { newest_message_format: oldest.newest_message_format(), ..TopicDefaults::default() };
+        let wanted = [topic(&[("message.format.version", set(format))])];
+        let answer = alter_configs(&cluster(), &defaults, &BTreeSet::new(), &wanted).answer;
+        assert_eq!(answer[0].is_err(), is_refused, "{format} beside {oldest}");
+    }
+}

@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use metadata_core::image::{ConfigResource, ConfigResourceType};
 
-use super::{Admin, AdminOptions, told, topic_denied};
+use super::{Admin, told, topic_denied};
 use crate::decide::alter_configs::{Alteration, Op, alter_configs};
 use crate::decide::authorize::{Action, Operation};
 use crate::decide::elections::ClusterFitness;
@@ -81,7 +81,7 @@ impl Admin {
         };
         let wanted: Vec<Result<Alteration, Refused>> = wanted.into_iter().map(|it| it.and_then(may)).collect();
         let allowed: Vec<Alteration> = wanted.iter().filter_map(|it| it.as_ref().ok().cloned()).collect();
-        let AdminOptions { topics, controllers, .. } = &self.options;
+        let (topics, controllers) = (&self.topic_defaults(), &self.options.controllers);
         let decide = |fitness: &ClusterFitness<'_>| Ok(alter_configs(fitness.image, topics, controllers, &allowed));
         let mut outcomes = self.write_settings(validate_only, decide).await?.into_iter();
         let outcome = |wanted: Result<Alteration, Refused>| match wanted {

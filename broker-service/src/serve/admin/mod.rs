@@ -119,6 +119,13 @@ impl Admin {
         Self { log, migration, writer, deliveries, options, oldest_release, mutations }
     }
 
+    fn topic_defaults(&self) -> TopicDefaults {
+        TopicDefaults {
+            newest_message_format: self.oldest_release.get().newest_message_format(),
+            ..self.options.topics.clone()
+        }
+    }
+
     /// Whether the caller may do this. A refusal is logged.
     pub(super) fn may(&self, caller: &Caller, action: Action<'_>) -> bool {
         let may = self.allows(caller, &action);

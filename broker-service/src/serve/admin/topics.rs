@@ -41,7 +41,7 @@ impl Admin {
         let wanted: Vec<NewTopic> = allowed.into_iter().map(new_topic).collect::<Result<_, _>>()?;
         let quota = self.mutations.request(&self.log.image(), caller, version >= 6);
         let decide = |fitness: &ClusterFitness<'_>, charge: Charge<'_>| {
-            create_topics::create_topics(fitness, &self.options.topics, &wanted, charge)
+            create_topics::create_topics(fitness, &self.topic_defaults(), &wanted, charge)
         };
         let outcomes = self.write_charged(&quota, request.timeout_ms, request.validate_only, decide).await?;
         let denied =
