@@ -57,6 +57,9 @@ pub struct BeforeRestart {
     pub silent: Vec<String>,
     /// The oldest release that was taken over, if the broker needs the Java agent because of it.
     pub old_release: Option<BrokerRelease>,
+    /// The broker's replicas, as in `orders-0`, if they may lack their topic's id on disk. Kafka 2.8 leaves it behind when it moves a
+    /// replica to another disk, and writes it again at its controller's next request.
+    pub replicas_to_check: BTreeSet<String>,
 }
 
 /// How the listeners of a broker answered.
@@ -260,11 +263,23 @@ impl Restarts {
         old_release: Option<BrokerRelease>,
     ) -> BeforeRestart {
         let needed_at_start = needed_at_start(image, id);
+        let topics = (old_release == Some(BrokerRelease::V2_8)).then(|| image.topics());
+        let own =
+            topics.iter().flat_map(|it| it.all_partitions()).filter(|(_, partition)| partition.replicas.contains(&id));
+        let replicas_to_check =
+            own.filter_map(|(key, _)| Some(format!("{}-{}", topics?.name(key.topic_id)?, key.partition))).collect();
         let registered = image.cluster().broker(id);
         let endpoint = registered.and_then(|broker| broker.endpoints.get(&self.inter_broker_listener));
         let Some(broker) = registered.filter(|broker| !broker.fenced) else {
             let started_with = Err("the broker is not running".to_owned());
-            return BeforeRestart { needed_at_start, started_with, controller, silent: Vec::new(), old_release };
+            return BeforeRestart {
+                needed_at_start,
+                started_with,
+                controller,
+                silent: Vec::new(),
+                old_release,
+                replicas_to_check,
+            };
         };
         let mut before = answers(&*self.security.network(), broker, |_| true).await;
         let silent = before.iter().filter_map(|(listener, answer)| {
@@ -290,7 +305,7 @@ impl Restarts {
             Some(endpoint) => started_with(endpoint, id, &self.security).await,
             None => Err(format!("it has no listener {}", self.inter_broker_listener)),
         };
-        BeforeRestart { needed_at_start, started_with, controller, silent, old_release }
+        BeforeRestart { needed_at_start, started_with, controller, silent, old_release, replicas_to_check }
     }
 
     /// Tries the listeners of restarted brokers, of each process until they have answered as before.

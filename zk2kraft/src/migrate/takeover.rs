@@ -35,7 +35,9 @@ impl Migration<'_> {
         if self.is_large.get().is_none() {
             self.check().await?;
         }
-        let report = self.controllers.go(&Request::CheckGo { without: BTreeSet::new() }).await?;
+        let mut report = self.controllers.go(&Request::CheckGo { without: BTreeSet::new() }).await?;
+        // Such brokers are upgraded before any takeover that is not a trial.
+        report.old_release = report.old_release.filter(|_| self.setup.file.brokers.interim_release.is_none());
         let ready = format!(
             "{} can be taken over. No broker restarts, and messages keep flowing; new topics and elections wait while the metadata is copied.",
             counted(report.brokers.len(), "broker")

@@ -1,6 +1,6 @@
 //! What keeps a broker from starting in KRaft mode as it runs now. Each of these is for a person to put right.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_service::channel::BrokerSettings;
 use checks::{BrokerFile, Facts, Finding, Stage, check};
@@ -9,6 +9,9 @@ use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, Properties, differences};
 use metadata_core::id::NodeId;
+use store_kraft::log::{BrokerDir, ReplicaDir};
+
+use crate::wording::counted;
 
 pub(crate) fn not_started(id: NodeId, refusals: Vec<String>) -> Failure {
     Failure::failed(format!("broker {id} would not start: Kafka refuses its new configuration"))
@@ -61,6 +64,19 @@ pub(crate) fn not_ready(id: NodeId, to_prepare: Vec<(String, String)>) -> Result
     not_startable(id, to_prepare).map_or(Ok(()), |failure| Err(failure.next(or_else)))
 }
 
+/// Refuses a restart that would set aside one of these `replicas`, because it lacks its topic's id, or is about to lose it by a move to
+/// another disk.
+pub(crate) fn check_topic_ids(id: NodeId, dirs: &[BrokerDir], replicas: &BTreeSet<String>) -> Result<(), Failure> {
+    let without_id = dirs.iter().flat_map(|dir| &dir.replicas).filter(|it| it.topic_id.is_none()).map(ReplicaDir::name);
+    let moving = dirs.iter().flat_map(|dir| &dir.marked).filter_map(|it| it.strip_suffix("-future")?.rsplit_once('.'));
+    let names: Vec<_> =
+        without_id.chain(moving.map(|(name, _)| name.to_owned())).filter(|it| replicas.contains(it)).collect();
+    let Some(first) = names.first() else { return Ok(()) };
+    Err(Failure::blocked(format!("in KRaft mode broker {id} would set aside {}, such as {first}", counted(names.len(), "replica")))
+        .why("Kafka 2.8 leaves partition.metadata behind when it moves a replica to another disk")
+        .next("once no replica is being moved, restart the leading controller: the broker then writes the file. Start the broker as it was if it is down"))
+}
+
 /// The failure for these reasons, each with its remedy, if there are any.
 pub(crate) fn not_startable(id: NodeId, reasons: Vec<(String, String)>) -> Option<Failure> {
     let failure =
@@ -71,6 +87,21 @@ pub(crate) fn not_startable(id: NodeId, reasons: Vec<(String, String)>) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_replica_that_lacks_its_id_or_is_being_moved_holds_the_restart_back_unless_it_is_a_leftover() {
+        let id = Some(metadata_core::id::TopicId(metadata_core::uuid::Uuid::from_u64_pair(1, 2)));
+        for (name, topic_id, is_refused) in [
+            ("a.b-0", id, false),
+            ("a.b-0", None, true),
+            ("a.b-0.1f-future", None, true),
+            ("a.b-0.1f-delete", None, false),
+            ("gone-0", None, false),
+        ] {
+            let dir = BrokerDir::of_listing("/logs".as_ref(), None, [(name, topic_id)].into_iter());
+            assert_eq!(check_topic_ids(NodeId(1), &[dir], &["a.b-0".to_owned()].into()).is_err(), is_refused, "{name}");
+        }
+    }
 
     #[test]
     fn a_restart_needs_the_brokers_super_users_on_the_controllers() {

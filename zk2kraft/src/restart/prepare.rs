@@ -9,9 +9,10 @@ use controller::roll::BeforeRestart;
 use kafka_config::kraft_mode::{allowed_urls_option, in_kraft_mode, refusals};
 use kafka_config::{BrokerConfig, BrokerRelease, Properties};
 use metadata_core::id::NodeId;
+use store_kraft::log::BrokerDir;
 
 use super::ask_kafka;
-use super::checks::{check_restart, not_ready, not_startable, not_started, started_with_file};
+use super::checks::{check_restart, check_topic_ids, not_ready, not_startable, not_started, started_with_file};
 use super::disks::{Disks, leftover_metadata_logs};
 
 /// How a new configuration is checked.
@@ -69,6 +70,10 @@ pub(crate) async fn prepare(
     if disks.broker == Some(id) {
         not_ready(id, disks.to_prepare())?;
         not_startable(id, leftover_metadata_logs(old)).map_or(Ok(()), Err)?;
+        if !before.replicas_to_check.is_empty() {
+            let dirs: Result<Vec<_>, _> = old.log_dirs().iter().map(|dir| BrokerDir::look(dir)).collect();
+            check_topic_ids(id, &dirs?, &before.replicas_to_check)?;
+        }
     }
     let failed = |why: String| Failure::failed(format!("no configuration can be made for broker {id}")).why(why);
     let controller = before.controller.clone().map_err(|why| {

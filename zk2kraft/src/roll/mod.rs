@@ -38,7 +38,7 @@ use crate::fleet::{Controllers, ControllersArgs};
 use crate::hosts::BrokerHost;
 use crate::machine::AT_ONCE;
 use crate::restart::back::{missing, no_such_broker};
-use crate::restart::checks::not_started;
+use crate::restart::checks::{check_topic_ids, not_started};
 use crate::restart::disks::Disks;
 use crate::restart::prepare::{Checks, Prepared, describe_need_of_agent, prepare};
 use crate::setup::MigrationFile;
@@ -378,10 +378,12 @@ impl<'a> Roll<'a> {
                 let addresses = file.advertised_addresses(&file.controllers.listener);
                 let mut facts = Facts { accepted: file.accepted_codes(), ..Facts::default() };
                 facts.controllers.target = file.target_release();
-                facts.machines.push(host.inspect(Some(&new), &addresses).await.0);
+                let (machine, dirs) = host.inspect(Some(&new), &addresses).await;
+                facts.machines.push(machine);
                 let mut found = check(Stage::Restart, &facts);
                 found.retain(|it| it.severity == Severity::Blocker);
                 refuse(&found, &format!("broker {id} can't be restarted with the new release"))?;
+                check_topic_ids(id, &dirs, &before.replicas_to_check)?;
             }
             Restarter::Command(..) if !Disks::look(&old.log_dirs()).is_ok_and(|disks| disks.used.is_some()) => remarks
                 .push(
