@@ -2,7 +2,7 @@
 # A ZooKeeper-mode cluster on machines that are containers with systemd and sshd: broker1 to brokerN in three racks, c1, c2 and c3 for
 # the controllers, and zk1 for ZooKeeper, a producer and the operator. Run it as root. docs/testbench.md has what it needs.
 #
-#   lab.sh up [plain | scram | kerberos] [BROKERS] | install PROGRAM | run COMMAND | count | down
+#   lab.sh up [plain | scram | kerberos] [BROKERS] [VERSION] | install PROGRAM | run COMMAND | count | down
 set -euo pipefail
 umask 022
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -145,11 +145,22 @@ tar -c --mode 644 ca.pem $1.pem $1.keytab | ssh $1 tar -x -C /etc/kafka
 END
 }
 
+# Has the broker on machine $1 run version $2 of Kafka in place of 3.9.
+downgrade() {
+    local opt=$lab/machines/$1/root/opt
+    mkdir -p "$opt/kafka_2.13-$2/bin"
+    cp -r "$target/kafka-$2/lib" "$opt/kafka_2.13-$2/libs"
+    sed "s/3\.9\.2/$2/" "$opt/kafka/bin/kafka-server-start.sh" | install /dev/stdin "$opt/kafka_2.13-$2/bin/kafka-server-start.sh"
+    ln -sfn "kafka_2.13-$2" "$opt/kafka"
+}
+
 up() {
-    local kind=${1:-plain} count=${2:-3} number=0 machine id racks=(c a b)
+    local kind=${1:-plain} count=${2:-3} version=${3:-} number=0 machine id racks=(c a b)
     [[ $kind =~ ^(plain|scram|kerberos)$ && $count == [3-9] ]] || usage
     ls "$target"/{zookeeper-3.8.4,kafka-3.9.2,kafka-4.4.0}/complete >/dev/null ||
         { echo "run this first: cargo xtask fetch zookeeper kafka kafka4" >&2; exit 1; }
+    [[ -z $version || -e $target/kafka-$version/complete ]] ||
+        { echo "Kafka $version is downloaded by: cargo xtask interop online --from ${version%.*}" >&2; exit 1; }
     mkdir -p "$lab"
     base
     ip netns add $net
@@ -180,6 +191,7 @@ up() {
                 log.cleaner.dedupe.buffer.size=2097152
             protection "$kind" "broker$id"
         } >"$lab/machines/broker$id/root/etc/kafka/server.properties"
+        [[ -z $version ]] || downgrade "broker$id" "$version"
         run "ssh broker$id 'useradd --system kafka && systemctl start kafka'" </dev/null
     done
     local orders="--bootstrap-server broker1:9092,broker2:9092 --topic orders"
@@ -220,7 +232,7 @@ down() {
 }
 
 usage() {
-    echo "usage: lab.sh up [plain | scram | kerberos] [BROKERS] | install PROGRAM | run COMMAND | count | down" >&2
+    echo "usage: lab.sh up [plain | scram | kerberos] [BROKERS] [VERSION] | install PROGRAM | run COMMAND | count | down" >&2
     exit 2
 }
 

@@ -7,7 +7,8 @@ use controller::failure::Failure;
 use serde_json::{Value, json};
 use store_zk::client::ZkOp;
 
-use crate::harness::{Cluster, Roll, Run, Setup, until};
+use crate::harness::{Cluster, REACTION_MAX, Roll, Run, Setup, eventually, until};
+use crate::kafka::Release;
 
 const ZNODE: &str = "/brokers/topics/single";
 
@@ -74,6 +75,26 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     } else {
         cluster.brokers[1].start().await?;
     }
+    repair_and_cross(run, &mut cluster, &original).await
+}
+
+/// Before Kafka 3.1 only a controller's own requests compare ids, so the proof must find the other one.
+pub(super) async fn run_on_old_release(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, Setup::brokers(2).release(Release::V2_8)).await?;
+    cluster.fill_topic("single", &[&[1]], 100).await?;
+    cluster.fill_topic("shared", &[&[0, 1]], 100).await?;
+    let original = cluster.zookeeper.get(ZNODE).await?.unwrap_or_default();
+    // Kafka 2.8 stores an id only at the second request about a replica.
+    write_and_elect(&cluster, &original).await?;
+    let file = cluster.brokers[1].replica_dir("single-0")?.join("partition.metadata");
+    until("the replica has its id", async || file.exists()).await?;
+    run.step("an old tool writes the topic without its id, and the next controller generates another");
+    write_and_elect(&cluster, &json!({ "version": 1, "partitions": original["partitions"] })).await?;
+    cluster.start_controllers().await?;
+    let go = cluster.operator.run(&["go"]).await?;
+    run.check("`go` fails, and names the topic", !go.succeeded() && go.text.contains("single"), &go);
+    let is_back = eventually(REACTION_MAX, async || cluster.is_governed_by_broker().await).await;
+    run.check("a broker is the controller again", is_back, "by /controller");
     repair_and_cross(run, &mut cluster, &original).await
 }
 

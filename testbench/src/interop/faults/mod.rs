@@ -125,6 +125,8 @@ const SCENARIOS: &[Scenario] = &[
         labels: &["T3"],
         run: |run| Box::pin(old_release::run_with_producer_ids(run)),
     },
+    Scenario { name: "old-topic-id", labels: &[], run: |run| Box::pin(down_at_go::run_on_old_release(run)) },
+    Scenario { name: "old-moved-replica", labels: &[], run: |run| Box::pin(old_release::run_with_moved_replica(run)) },
     Scenario { name: "missing-agent", labels: &[], run: |run| Box::pin(old_release::run_without_agent(run)) },
     Scenario { name: "written-file-tls", labels: &["O1", "O2"], run: |run| Box::pin(written_file::run_with_tls(run)) },
 ];
@@ -133,5 +135,5 @@ const SCENARIOS: &[Scenario] = &[
 pub(super) const FAULTS: Catalog = Catalog {
     name: "faults",
     scenarios: SCENARIOS,
-    sample: &["failed-disk", "unseen-restart", "deleted-controller", "down-at-go", "written-file"],
+    sample: &["failed-disk", "unseen-restart", "deleted-controller", "down-at-go", "written-file", "old-coordinator"],
 };

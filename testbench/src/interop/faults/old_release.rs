@@ -1,10 +1,12 @@
 //! The traps beside brokers of Kafka 2.8 (`docs/old-releases.md`).
 
 use controller::failure::Failure;
+use kafka_protocol::messages::AlterReplicaLogDirsRequest;
+use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use metadata_core::shell_command;
 
 use super::unanswered_rollback::producer_ids;
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
+use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, topic_name, until};
 use crate::kafka::{OffsetLedger, Release};
 
 const OFFSETS: &str = "__consumer_offsets";
@@ -140,11 +142,14 @@ pub(super) async fn run_without_agent(run: &Run) -> Result<(), Failure> {
     run.step("the broker starts in KRaft mode without the agent");
     let (plain, file) = (run.lab.kafka(Release::V4).await?, cluster.brokers[0].kraft_mode_file());
     cluster.brokers[0].launch_release(&plain, Some(file))?;
-    let is_told = eventually(2 * REACTION_MAX, async || {
-        cluster.operator.run(&["status"]).await.is_ok_and(|it| it.text.contains("agent"))
-    })
-    .await;
-    run.check("`status` says that it lacks the agent", is_told, cluster.operator.run(&["status"]).await?);
+    const REASON: &str = "was started without the Java agent";
+    let is_logged = eventually(2 * REACTION_MAX, async || cluster.controllers.has_logged(REASON)).await;
+    let wait = cluster.operator.run(&["wait", "--broker", "0", "--within", "2"]).await?;
+    run.check(
+        "the controller's log and `wait` say why it is turned away",
+        is_logged && wait.text.contains(REASON),
+        &wait,
+    );
     let seen = cluster.client.metadata(1).await.map_err(Failure::failed)?;
     let is_harmless = !seen.brokers.contains_key(&0) && seen.partitions.iter().all(|it| it.leader == Some(1));
     run.check(
@@ -171,5 +176,30 @@ pub(super) async fn run_without_agent(run: &Run) -> Result<(), Failure> {
     let file = cluster.brokers[0].kraft_mode_file();
     cluster.brokers[0].launch_release(&plain, Some(file))?;
     cluster.brokers[0].wait_until_started().await?;
+    cluster.check_works().await
+}
+
+/// Kafka 2.8 moves a replica to another disk without its `partition.metadata`. Kafka 4 would set that replica aside.
+pub(super) async fn run_with_moved_replica(run: &Run) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(run, two_old_brokers().log_dirs(2)).await?;
+    cluster.fill_topic("single", &[&[0]], 100).await?;
+    cluster.take_over().await?;
+    run.step("the only replica is moved to the broker's other disk");
+    let before = cluster.brokers[0].replica_dir("single-0")?;
+    let disk = cluster.brokers[0].log_dirs.iter().find(|dir| !before.starts_with(dir)).cloned().unwrap_or_default();
+    let topic = AlterReplicaLogDirTopic::default().with_name(topic_name("single")).with_partitions(vec![0]);
+    let target = AlterReplicaLogDir::default().with_path(disk.display().to_string().into()).with_topics(vec![topic]);
+    cluster
+        .client
+        .ask(0, &AlterReplicaLogDirsRequest::default().with_dirs(vec![target]), 1)
+        .await
+        .map_err(Failure::failed)?;
+    until("it is there", async || disk.join("single-0").exists() && !before.exists()).await?;
+    let next = cluster.next(0, &["--despite-partitions"]).await?;
+    run.check("`next` refuses, and names the replica", next.was_refused() && next.text.contains("single-0"), &next);
+
+    run.step("the controller is restarted, as the refusal advises");
+    cluster.start_controllers().await?;
+    cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
     cluster.check_works().await
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 
-use crate::harness::{Cluster, Roll, Run, SHORT_SESSION_MS, Setup, eventually, until};
+use crate::harness::{Cluster, FIRST_CONTROLLER, Roll, Run, SHORT_SESSION_MS, Setup, eventually, until};
 
 /// How long the brokers stay away: longer than `roll` needs to take a broker for down.
 const AWAY_FOR: Duration = Duration::from_secs(15);
@@ -27,7 +27,9 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.step("the other brokers lose their sessions with ZooKeeper");
     let others = || cluster.brokers.iter().filter(|broker| broker.is_started());
     others().for_each(|broker| broker.link.cut());
-    let registered = async || cluster.zookeeper.children("/brokers/ids").await.ok().map(|ids| ids.len());
+    // Beside Kafka 2.8 the controller has an entry there too.
+    let count_brokers = |ids: Vec<String>| ids.iter().filter(|id| **id != FIRST_CONTROLLER.to_string()).count();
+    let registered = async || cluster.zookeeper.children("/brokers/ids").await.ok().map(count_brokers);
     until("the sessions end", async || registered().await == Some(0)).await?;
     eventually(AWAY_FOR, async || roll.requested().len() > 1).await;
     let requested = roll.requested();
