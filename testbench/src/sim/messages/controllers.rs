@@ -76,6 +76,7 @@ pub(super) struct Controllers {
     /// And with `--despite-loss`.
     pub(super) accepts_loss: bool,
     leaderless_since: Instant,
+    log_id: String,
 }
 
 impl Controllers {
@@ -99,7 +100,19 @@ impl Controllers {
             overrules: false,
             accepts_loss: false,
             leaderless_since: Instant::now(),
+            log_id: content::quorum().log_id,
         })
+    }
+
+    /// Replaces them with new ones, whose log is empty.
+    ///
+    /// # Errors
+    /// As [`Self::new`].
+    pub(super) fn replace(&mut self, seed: u64) -> Result<(), String> {
+        self.kill_all(Duration::ZERO);
+        let log_id = self.log_id.chars().rev().collect();
+        *self = Self { log_id, ..Self::new(seed, Arc::clone(&self.net), Arc::clone(&self.wires))? };
+        Ok(())
     }
 
     /// The leader, if it runs, is not paused, and knows that it leads.
@@ -156,7 +169,7 @@ impl Controllers {
         self.gossip.announcements.send_modify(|all| drop(all.insert(id, Some(options.announcement()))));
         let log = SimLog { quorum: self.quorum.clone(), id, process: Arc::clone(&process), mutant: None };
         let log = Arc::new(Member { log, gossip: self.gossip.clone(), folder: folder.clone() });
-        let (cluster_id, log_id) = (CLUSTER_ID.to_owned(), content::quorum().log_id);
+        let (cluster_id, log_id) = (CLUSTER_ID.to_owned(), self.log_id.clone());
         let data_dir = DataDir { path: folder, node_id: id, cluster_id, log_id, is_new: false };
         let mut node = Node { process, controller: Arc::default(), task: JoinSet::new() };
         let (started, root) = (Arc::clone(&node.controller), self.folder.path().display().to_string());

@@ -69,6 +69,7 @@ const FAULTS: [(Fault, &str, usize); 15] = [
 ];
 
 const REWRITTEN_ID: &str = "rewritten topic ids";
+pub(super) const SECOND_MIGRATION: &str = "second migrations";
 const RESTORE: &str = "restores of ZooKeeper";
 const UNANSWERED_GIVE_BACK: &str = "unanswered give-backs";
 
@@ -77,6 +78,7 @@ pub(in crate::sim) fn kinds() -> impl Iterator<Item = &'static str> {
     FAULTS.into_iter().map(|(_, name, _)| name).chain([
         REWRITTEN_ID,
         RESTORE,
+        SECOND_MIGRATION,
         UNANSWERED_GIVE_BACK,
         "claims",
         "finalized",
@@ -135,6 +137,11 @@ impl Faults {
             calm_since: None,
             random,
         }
+    }
+
+    /// The operator begins another migration.
+    pub(super) fn resume(&mut self) {
+        self.end = Instant::now() + draw_seconds(&mut self.random, 90, 300);
     }
 
     /// The operator has finished, so only a few more faults follow.

@@ -157,6 +157,11 @@ impl Judge {
         }
     }
 
+    /// The controllers begin again with an empty log.
+    pub(super) fn forget_log(&mut self) {
+        self.retention = 0;
+    }
+
     fn report(&mut self, rule: Rule, how: String) {
         self.broken.get_or_insert_with(|| rule.broken(how));
     }
@@ -196,7 +201,8 @@ impl Judge {
         }
     }
 
-    /// After a restore ZooKeeper repeats the blocks that it has given since the backup, whoever the controller is. Those are left out.
+    /// A restored ZooKeeper hands out the same blocks again that it has handed out since its backup. No controller can prevent that, so
+    /// such a repetition is no violation.
     pub(super) fn note_producer_ids_from_zookeeper(&mut self, broker: i32, block: Range<i64>) {
         if !(self.was_restored && self.blocks_from_zookeeper.contains(&block)) {
             self.blocks_from_zookeeper.push(block.clone());

@@ -1,5 +1,6 @@
 //! Histories with messages: three whole controllers take a cluster of simulated brokers over, in virtual time, while
-//! producers write, machines fail, and an operator runs `go`, `roll`, `finalize` or `rollback`.
+//! producers write, machines fail, and an operator runs `go`, `roll`, `finalize` or `rollback`. Half of the histories that end with
+//! a rollback go on with a second migration.
 //!
 //! The controllers are the real [`controller::Controller`], and speak Kafka's protocol with the brokers. Everything
 //! around them is a model:
@@ -39,8 +40,8 @@ use tokio::time::{Instant, sleep};
 
 use self::cluster::{Cluster, ROUND};
 use self::controllers::Controllers;
-use self::faults::Faults;
 pub(super) use self::faults::kinds;
+use self::faults::{Faults, SECOND_MIGRATION};
 pub(super) use self::judge::Rule;
 use self::network::Wires;
 use self::operator::Operator;
@@ -101,8 +102,10 @@ pub(super) async fn run(seed: u64) -> Result<History, String> {
     let cluster = SharedState::new(Cluster::draw(seed, Arc::clone(&net), Arc::clone(&wires))?);
     let controllers = SharedState::new(Controllers::new(seed, Arc::clone(&net), wires)?);
     let mut faults = Faults::draw(seed, &mut cluster.lock());
-    let mut operator = pin!(Operator::draw(seed, cluster.clone(), controllers.clone()).run());
+    let begin_migration = |seed| Operator::draw(seed, cluster.clone(), controllers.clone()).run();
+    let mut operator = pin!(begin_migration(seed));
     let (mut end, mut step, mut round) = (None, BUSY_STEP, Instant::now());
+    let mut second_seed = Random::of(seed, "sim second migration", 0).percent(50).then_some(!seed);
     let broken = loop {
         tokio::select! {
             biased;
@@ -132,6 +135,14 @@ pub(super) async fn run(seed: u64) -> Result<History, String> {
         match (end, unsettled) {
             (Some("finalized"), _) if brokers.must_be_refused && !brokers.judge.has_excused => {
                 break Some(Rule::Loss.broken("a cluster with a rewritten topic id is finalized"));
+            }
+            (Some("given back"), None) if let Some(seed) = second_seed.take().filter(|_| !brokers.must_be_refused) => {
+                net.state().trace.count(SECOND_MIGRATION, "with new controllers");
+                controllers.replace(seed)?;
+                brokers.judge.forget_log();
+                faults.resume();
+                operator.set(begin_migration(seed));
+                end = None;
             }
             (Some(_), None) => break None,
             _ if brokers.must_be_refused && calm >= REFUSED_FOR => break None,
