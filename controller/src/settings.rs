@@ -173,6 +173,8 @@ impl SettingsCheck {
         let mut facts = Facts { image: Some(image.clone()), ..Facts::default() };
         facts.zookeeper.problems = held_back;
         facts.controllers.target = self.own.target;
+        let on_zookeeper = running_brokers(image).filter(|(_, broker)| mode_of(broker) != BrokerMode::KRaft);
+        facts.brokers.running = on_zookeeper.map(|(id, _)| id).collect();
         facts.brokers.protocols = self.found().protocols.clone();
         check(Stage::Restart, &facts)
     }

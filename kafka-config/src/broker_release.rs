@@ -47,6 +47,11 @@ impl BrokerRelease {
         self < Self::OLDEST_WITHOUT_AGENT
     }
 
+    /// Whether it needs the agent, and can be taken over with it: Kafka 2.8 to 3.4.
+    pub fn crosses_with_agent(self) -> bool {
+        self >= Self::OLDEST_SUPPORTED && self.needs_agent()
+    }
+
     /// The newest `message.format.version` that it can read, if it needs the agent. It does not start beside a topic with a later one.
     pub fn newest_message_format(self) -> Option<ProtocolVersion> {
         let minor =

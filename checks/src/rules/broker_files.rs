@@ -35,7 +35,7 @@ pub(super) fn log_directories(facts: &Facts) -> Vec<Finding> {
     });
     // Kafka 2.8 writes the file only for some of its controller's requests, and ours send it those.
     let is_written_later = facts.brokers.old_release() == Some(BrokerRelease::V2_8)
-        && facts.brokers.protocols.values().all(|it| *it >= ProtocolVersion::OLDEST_SUPPORTED);
+        && facts.brokers.protocols.values().min().is_some_and(|it| *it >= ProtocolVersion::OLDEST_SUPPORTED);
     let ids = judged.without_topic_id.into_iter().filter(|_| !is_written_later).map(|it| {
         let cause = "no partition.metadata, so a broker in KRaft mode would set it aside, and begin without messages";
         let remedy = "restart that broker with inter.broker.protocol.version 2.8 or later: it writes the file";

@@ -46,15 +46,13 @@ pub(super) fn releases_to_follow(Facts { brokers, controllers, .. }: &Facts) -> 
             format!("brokers in KRaft mode could not replicate from this release at metadata version {version}"),
             format!("set {}={fits} in the controllers' file", keys::METADATA_VERSION),
         )),
-        _ if (BrokerRelease::OLDEST_SUPPORTED..BrokerRelease::OLDEST_WITHOUT_AGENT).contains(release) => {
-            Some(Finding::new(
-                Code::OldRelease,
-                *id,
-                format!("it runs {release}, from which an unchanged broker in KRaft mode can't replicate"),
-                "with one restart, new brokers run with a small Java agent until the end of the migration. Without the agent it takes two, \
+        _ if release.crosses_with_agent() => Some(Finding::new(
+            Code::OldRelease,
+            *id,
+            format!("it runs {release}, from which an unchanged broker in KRaft mode can't replicate"),
+            "with one restart, new brokers run with a small Java agent until the end of the migration. Without the agent it takes two, \
              the first into Kafka 3.9. `migrate` does either: see docs/old-releases.md",
-            ))
-        }
+        )),
         _ => None,
     };
     brokers.releases.iter().filter_map(finding).collect()
@@ -76,7 +74,7 @@ pub(super) fn judge_message_format(key: &str, format: &str) -> Option<(String, S
 
 pub(super) fn old_message_formats(Facts { brokers, image, .. }: &Facts) -> Vec<Finding> {
     const KEY: &str = "message.format.version";
-    let is_obeyed = brokers.protocols.values().any(|protocol| protocol.is_before_3_0());
+    let is_obeyed = brokers.running.iter().any(|id| brokers.protocols.get(id).is_none_or(|it| it.is_before_3_0()));
     let configs = image.iter().filter(|_| is_obeyed).flat_map(|image| image.configs());
     let of_topics = configs.filter(|(resource, _)| resource.resource_type == ConfigResourceType::Topic);
     let found = of_topics.filter_map(|(topic, entries)| {
@@ -112,6 +110,9 @@ pub(super) fn static_quotas(Facts { brokers, image, .. }: &Facts) -> Vec<Finding
 mod tests {
     use BrokerRelease::{Before2_1, V2_1, V2_8, V3_0, V3_4, V3_5, V3_9};
     use kafka_config::BrokerConfig;
+    use metadata_core::id::{Position, TimestampMs};
+    use metadata_core::image::{MetadataDelta, MetadataImage};
+    use metadata_core::record::ConfigRecord;
 
     use super::*;
     use crate::{BrokerFile, Stage, check, check_all};
@@ -143,6 +144,28 @@ mod tests {
         let mut with_migration_settings = facts_with(V3_4);
         with_migration_settings.controllers.procedure = Procedure::MigrationMode;
         assert_eq!(unsupported_releases(&with_migration_settings).len(), 1);
+    }
+
+    #[test]
+    fn a_topics_old_format_matters_until_every_broker_is_known_to_ignore_it() {
+        let (name, value) = ("message.format.version".to_owned(), Some("0.10.2".to_owned()));
+        let config =
+            ConfigRecord { resource_type: 2, resource_name: "t".into(), name, value, ..ConfigRecord::default() };
+        let mut delta = MetadataDelta::new(&MetadataImage::empty());
+        delta.replay(&config.into()).unwrap();
+        let image = delta.apply(Position::START, TimestampMs(0));
+        for (running, protocol, is_named) in [
+            (vec![1], Some(ProtocolVersion(2, 8)), true),
+            (vec![1], Some(ProtocolVersion(3, 0)), false),
+            (vec![1], None, true),
+            (vec![1, 2], Some(ProtocolVersion(3, 0)), true),
+            (vec![], None, false),
+        ] {
+            let mut facts = Facts { image: Some(image.clone()), ..Facts::default() };
+            facts.brokers.running = running.iter().copied().map(NodeId).collect();
+            facts.brokers.protocols.extend(protocol.map(|it| (NodeId(1), it)));
+            assert_eq!(!old_message_formats(&facts).is_empty(), is_named, "{running:?} {protocol:?}");
+        }
     }
 
     #[test]
