@@ -35,7 +35,7 @@ pub fn build(libs: &Path, folder: &Path) -> Result<PathBuf, Failure> {
     }
     Err(failed()
         .why(find_reason(&String::from_utf8_lossy(&output.stderr)))
-        .next("docs/old-releases.md names the releases of Kafka and of Java with which it works"))
+        .next("use a release of Kafka that docs/old-releases.md names, and a Java with the module jdk.compiler on which that release runs"))
 }
 
 /// The line of a failed build that says why.

@@ -85,7 +85,7 @@ impl<'a> BrokerHost<'a> {
         let output = broker.found.machine.run(&broker.script().then(shell_command!("read_service"))).await?;
         let kept = output.bytes("kept").map(Properties::from_latin1).transpose()?;
         broker.kept = kept.map(|written| BrokerConfig::with_files(written, &broker.found.referenced));
-        broker.is_upgrade_begun = output.has("before-upgrade");
+        broker.is_upgrade_begun = output.has("upgrade-begun");
         let command_line = broker.found.process.as_ref().map_or("", |it| &it.command_line);
         broker.has_allowed_urls =
             [command_line, &output.text("unit")].iter().any(|it| it.contains("oauthbearer.allowed.urls="));
@@ -152,6 +152,11 @@ impl<'a> BrokerHost<'a> {
     fn log_dirs(&self) -> Vec<PathBuf> {
         let named = Some(self.config().log_dirs()).filter(|it| !it.is_empty());
         named.unwrap_or_else(|| vec![DEFAULT_LOG_DIR.into()]).iter().map(|dir| self.found.resolve(dir)).collect()
+    }
+
+    /// Its log directories as arguments, each after a space.
+    fn quote_log_dirs(&self) -> ShellCommand {
+        self.log_dirs().iter().map(|dir| shell_command!(" {}", dir.join(""))).collect()
     }
 
     /// Where it keeps its copy of the metadata log in KRaft mode.
@@ -325,15 +330,22 @@ impl<'a> BrokerHost<'a> {
         })
     }
 
-    /// Keeps the old file, and restarts the broker with the new one and the new release.
+    /// Keeps the old file, and restarts the broker with the new one and the new release. It is left stopped, with its old file, if one of
+    /// `replicas_to_check` lacks its topic's id by then.
     ///
     /// # Errors
     /// The machine can't be reached, or a command fails.
-    pub(crate) async fn restart_in_kraft_mode(&self, new: &Properties) -> Result<(), Failure> {
+    pub(crate) async fn restart_in_kraft_mode(
+        &self,
+        new: &Properties,
+        replicas_to_check: &BTreeSet<String>,
+    ) -> Result<(), Failure> {
         let call = shell_command!(
-            "restart_in_kraft_mode {} {}",
+            "restart_in_kraft_mode {} {} {}{}",
             encode(new.text()),
-            encode(self.derive_drop_in(self.needs_agent))
+            encode(self.derive_drop_in(self.needs_agent)),
+            encode(replicas_to_check.iter().map(String::as_str).collect::<Vec<_>>().join("\n")),
+            self.quote_log_dirs()
         );
         let mut script = self.script_with_commands(self.file.commands.start_broker.as_ref());
         if self.needs_agent {
@@ -372,8 +384,7 @@ impl<'a> BrokerHost<'a> {
     /// # Errors
     /// The machine can't be reached, or a command fails.
     pub(crate) async fn return_to_zookeeper_mode(&self) -> Result<(), Failure> {
-        let dirs: ShellCommand = self.log_dirs().iter().map(|dir| shell_command!(" {}", dir.join(""))).collect();
-        let call = shell_command!("return_to_zookeeper_mode {}{}", self.metadata_log(), dirs);
+        let call = shell_command!("return_to_zookeeper_mode {}{}", self.metadata_log(), self.quote_log_dirs());
         let script = self.script_with_commands(self.file.commands.start_old_broker.as_ref()).then(call);
         self.found.machine.run_to_end(&script).await.map(drop).map_err(|failure| {
             failure
@@ -464,6 +475,57 @@ mod on_files {
                 is_refused,
                 "{replica}, {agent}"
             );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_broker_that_loses_a_topic_id_while_it_stops_keeps_its_old_file() {
+        for (stop, replicas, expected) in [("true", "a-0\nb-0", "new"), ("rm", "b-0\na-0", "old"), ("rm", "b-0", "new")]
+        {
+            let folder = tempfile::tempdir().unwrap();
+            let [config, id] = ["file", "a-0/partition.metadata"].map(|name| folder.path().join(name));
+            fs::create_dir(folder.path().join("a-0")).unwrap();
+            for file in [&config, &id, &folder.path().join("meta.properties")] {
+                fs::write(file, "old").unwrap();
+            }
+            let script = Script::new(FUNCTIONS)
+                .with("config", &config)
+                .with("log_dir", folder.path())
+                .with("stop", format!("{stop} {}", id.display()))
+                .then(shell_command!(
+                    "service= start=true; restart_in_kraft_mode {} '' {} {}",
+                    encode("new"),
+                    encode(replicas),
+                    folder.path()
+                ));
+            let ran = Machine::new("env", "b1").unwrap().run(&script).await;
+            assert_eq!(
+                (fs::read_to_string(config).unwrap().as_str(), ran.is_ok()),
+                (expected, expected == "new"),
+                "{stop} {replicas}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn an_upgrade_that_was_undone_does_not_count_as_begun() {
+        let folder = tempfile::tempdir().unwrap();
+        let [config, copy] = ["file", "file.before-upgrade"].map(|name| folder.path().join(name));
+        fs::write(&config, "a=1").unwrap();
+        fs::write(&copy, "outdated").unwrap();
+        let is_begun_after = async |call: ShellCommand| {
+            let script = Script::new(FUNCTIONS)
+                .with("config", &config)
+                .then(shell_command!("service= pid= stop=true start=true"));
+            let script = script.then(call).then(shell_command!("read_service"));
+            Machine::new("env", "b1").unwrap().run(&script).await.unwrap().has("upgrade-begun")
+        };
+        assert!(!is_begun_after(shell_command!("true")).await);
+        for lines in ["b=2\n", ""] {
+            assert!(is_begun_after(shell_command!("restart_with_interim_release {} '' ''", encode(lines))).await);
+            assert_eq!(fs::read_to_string(&copy).unwrap(), "a=1");
+            let upgraded = Properties::parse(&fs::read_to_string(&config).unwrap()).unwrap();
+            assert_eq!(upgraded.iter().collect::<Vec<_>>(), [("a", "1"), ("b", "2")]);
         }
     }
 

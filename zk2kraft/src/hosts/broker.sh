@@ -9,8 +9,12 @@ read_service() {
         echo "$group" | emit cgroup
     fi
     emit_file kept "$(readlink -f "$config").zookeeper"
-    emit_presence before-upgrade "$(readlink -f "$config").before-upgrade"
+    if is_upgrade_begun; then emit upgrade-begun </dev/null; fi
 }
+
+# The copy of the old file is no evidence, because it may stay when the upgrade is undone.
+upgrade_comment='# Added for the upgrade to Kafka 3.9:'
+is_upgrade_begun() { grep -qsxF "$upgrade_comment" "$config"; }
 
 read_failure() {
     [ -n "$service" ] && has_failed "$service" || return 0
@@ -124,10 +128,11 @@ start_without_agent() {
 # encoded content.
 restart_with_interim_release() {
     config=$(readlink -f "$config")
-    [ -f "$config.before-upgrade" ] || cp -p "$config" "$config.before-upgrade"
+    is_upgrade_begun && [ -f "$config.before-upgrade" ] || cp -p "$config" "$config.before-upgrade"
     exec 9<"$config.before-upgrade"
     flock -n 9 || fail "another restart of this broker is still running"
-    if [ -n "$1" ]; then put "$config" "$(stat -c %U:%G "$config")" "$(stat -c %a "$config")" "$({ cat "$config" && echo && decode "$1"; } | base64)"; fi
+    upgraded=$({ cat "$config" && { is_upgrade_begun || printf '\n%s\n' "$upgrade_comment"; } && decode "$1"; } | base64)
+    put "$config" "$(stat -c %U:%G "$config")" "$(stat -c %a "$config")" "$upgraded"
     if [ -n "$service" ]; then
         put "$(dirname "$drop_in")/$2" root 644 "$3"
         systemctl daemon-reload
@@ -136,9 +141,23 @@ restart_with_interim_release() {
     run_command "$start"
 }
 
-# $1 and $2 are the encoded new file and drop-in. The release changes before the file, because Kafka 4 refuses the old file, while Kafka 3
-# would run with the new one.
+# $1 are the encoded names of replicas, and the log directories follow. Until it has stopped, Kafka 2.8 may move one to another disk.
+require_topic_ids() {
+    replicas=$(decode "$1")
+    shift
+    for directory; do
+        for replica in $replicas; do
+            [ ! -d "$directory/$replica" ] || [ -s "$directory/$replica/partition.metadata" ] ||
+                fail "it is stopped, and KRaft mode would set $replica aside, which has just been moved to another disk: start the broker as it was"
+        done
+    done
+}
+
+# $1 and $2 are the encoded new file and drop-in, and the arguments of require_topic_ids follow. The release changes before the file, because
+# Kafka 4 refuses the old file, while Kafka 3 would run with the new one.
 restart_in_kraft_mode() {
+    new_config=$1 new_drop_in=$2
+    shift 2
     config=$(readlink -f "$config")
     find_user
     if ! grep -q '^process\.roles=' "$config" && ! cmp -s "$config" "$config.zookeeper"; then
@@ -148,12 +167,13 @@ restart_in_kraft_mode() {
     [ -f "$config.zookeeper" ] || fail "$config is for KRaft mode, and there is no $config.zookeeper for a way back: put the old file there"
     lock
     run_command "$stop"
+    require_topic_ids "$@"
     if [ -n "$service" ]; then
-        put "$drop_in" root 644 "$2"
+        put "$drop_in" root 644 "$new_drop_in"
         systemctl daemon-reload
     fi
     # It may have passwords that the old one did not have.
-    put "$config" "$user" 600 "$1"
+    put "$config" "$user" 600 "$new_config"
     run_command "$start"
 }
 

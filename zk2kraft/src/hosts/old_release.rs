@@ -1,7 +1,5 @@
 //! What a broker's machine needs beside releases before 3.5: the Java agent, or a restart into Kafka 3.9 first.
 
-use std::time::SystemTime;
-
 use checks::{MachineFacts, MachineFault};
 use controller::failure::Failure;
 use kafka_config::Properties;
@@ -11,9 +9,9 @@ use metadata_core::shell_command;
 
 use super::BrokerHost;
 use super::broker_service::{INTERIM_DROP_IN, make_drop_in};
-use super::inspection::{add_report, add_unloaded_classes, describe_failure, load_classes};
+use super::inspection::{add_unloaded_classes, describe_failure, load_classes};
 use crate::agent::{SOURCES, find_reason};
-use crate::machine::{ScriptOutput, encode};
+use crate::machine::{ScriptOutput, encode, read_release};
 use crate::setup::FILE_NAME;
 
 /// The call that builds the agent in a temporary folder, and reports why if that fails.
@@ -59,8 +57,7 @@ impl BrokerHost<'_> {
             Ok(output) => output,
             Err(failure) => return vec![describe_failure(&failure)],
         };
-        add_report(&mut facts, &output, [].into(), SystemTime::now());
-        if !facts.release.is_some_and(|it| it.parse().is_ok_and(|it: KafkaRelease| !it.is_4())) {
+        if !read_release(&output).is_some_and(|it| it.parse().is_ok_and(|it: KafkaRelease| !it.is_4())) {
             let remedy = format!("unpack it there, or correct brokers.interim_release in {FILE_NAME}");
             return vec![MachineFault::Unusable {
                 cause: format!("it has no release of Kafka 3.9 in {release}"),

@@ -30,11 +30,14 @@ impl Migration<'_> {
         Ok(())
     }
 
+    /// [`Self::check`], unless this run has done that.
+    pub(super) async fn check_once(&self) -> Result<(), Failure> {
+        if self.is_large.get().is_none() { self.check().await } else { Ok(()) }
+    }
+
     /// Checks everything that can be known, and returns what the operator has to know.
     pub(super) async fn check_takeover(&self) -> Result<Vec<String>, Failure> {
-        if self.is_large.get().is_none() {
-            self.check().await?;
-        }
+        self.check_once().await?;
         let mut report = self.controllers.go(&Request::CheckGo { without: BTreeSet::new() }).await?;
         // Such brokers are upgraded before any takeover that is not a trial.
         report.old_release = report.old_release.filter(|_| self.setup.file.brokers.interim_release.is_none());

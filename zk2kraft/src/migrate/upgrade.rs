@@ -62,15 +62,16 @@ impl Migration<'_> {
             host.restart_with_interim_release(release, &Properties::new()).await?;
             restarted.push(host.id);
         }
-        let is_begun = hosts.iter().any(|it| it.is_upgrade_begun);
-        if !is_begun && self.is_large.get().is_none() {
-            self.check().await?;
+        // After an interruption the check has to wait until the last broker has caught up.
+        if !hosts.iter().any(|it| it.is_upgrade_begun) {
+            self.check_once().await?;
         }
         let mut facts = self.wait_until_calm(&cluster, &hosts, &restarted, order).await?;
         let old = list_old_brokers(&facts);
         if old.is_empty() {
             return Ok(());
         }
+        self.check_once().await?;
         let held_back = describe_findings(&facts, &[Code::TooFewReplicas]);
         if !held_back.is_empty() && !order.question.despite_partitions {
             return Err(too_few_replicas("no broker was restarted, because some can't be spared", held_back));

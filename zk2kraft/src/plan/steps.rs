@@ -119,7 +119,7 @@ impl Known {
     }
 
     fn needs_agent_or_interim_release(&self) -> bool {
-        self.old_release.is_some_and(|it| it >= BrokerRelease::OLDEST_SUPPORTED)
+        self.old_release.is_some_and(BrokerRelease::crosses_with_agent)
     }
 
     fn interim_restart(&self) -> Option<Step> {

@@ -7,7 +7,7 @@ use controller::failure::Failure;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
 use kafka_config::kraft_mode::{in_kraft_mode, needed_at_start};
-use kafka_config::{BrokerRelease, Properties, SecurityProtocol, differences};
+use kafka_config::{Properties, SecurityProtocol, differences};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::NodeId;
 use metadata_core::image::Endpoint;
@@ -110,7 +110,7 @@ impl BrokerInspection<'_> {
                 return (MachineFacts::new(host, Some(id)).with(describe_failure(&failure)), None);
             }
         };
-        let old_release = self.facts.brokers.old_release().filter(|it| *it >= BrokerRelease::OLDEST_SUPPORTED);
+        let old_release = self.facts.brokers.old_release().filter(|it| it.crosses_with_agent());
         let interim = self.setup.file.brokers.interim_release.as_ref().filter(|_| old_release.is_some());
         let host = host.with_agent(old_release.is_some() && interim.is_none());
         let dynamic = self.facts.image.as_ref().map(|image| needed_at_start(image, id)).unwrap_or_default();

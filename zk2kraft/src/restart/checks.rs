@@ -73,8 +73,8 @@ pub(crate) fn check_topic_ids(id: NodeId, dirs: &[BrokerDir], replicas: &BTreeSe
         without_id.chain(moving.map(|(name, _)| name.to_owned())).filter(|it| replicas.contains(it)).collect();
     let Some(first) = names.first() else { return Ok(()) };
     Err(Failure::blocked(format!("in KRaft mode broker {id} would set aside {}, such as {first}", counted(names.len(), "replica")))
-        .why("Kafka 2.8 leaves partition.metadata behind when it moves a replica to another disk")
-        .next("once no replica is being moved, restart the leading controller: the broker then writes the file. Start the broker as it was if it is down"))
+        .why("Kafka 2.8 leaves partition.metadata behind when it moves a replica to another disk. It writes the file again when it or the leading controller is restarted")
+        .next("once no replica is being moved, restart the leading controller; if the broker is down, start it as it was"))
 }
 
 /// The failure for these reasons, each with its remedy, if there are any.

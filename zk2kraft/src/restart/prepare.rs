@@ -22,8 +22,19 @@ pub(crate) struct Checks<'a> {
     pub(crate) kafka: Option<&'a Path>,
     /// Go on even if the broker was started with other settings than its file has, or the controllers have others.
     pub(crate) despite_differences: bool,
-    /// Whether this may be another machine than the broker's. Then log directories that can't be read say nothing.
-    pub(crate) is_elsewhere: bool,
+    pub(crate) log_dirs: LogDirAccess,
+}
+
+/// How the broker's log directories can be seen.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum LogDirAccess {
+    /// This should be the broker's machine.
+    #[default]
+    Local,
+    /// This may be another machine, so directories that can't be read say nothing.
+    PossiblyLocal,
+    /// The caller looks at them on the broker's machine.
+    Remote,
 }
 
 /// What an operator has to know who starts brokers in KRaft mode without `migrate`.
@@ -60,7 +71,7 @@ pub(crate) async fn prepare(
         }
     }
     let disks = match Disks::look(&old.log_dirs()) {
-        Err(_) if checks.is_elsewhere => Disks::default(),
+        Err(_) if checks.log_dirs != LogDirAccess::Local => Disks::default(),
         looked => looked.map_err(|error| {
             Failure::from(error)
                 .while_doing("a log directory of the broker can't be read")
@@ -74,6 +85,13 @@ pub(crate) async fn prepare(
             let dirs: Result<Vec<_>, _> = old.log_dirs().iter().map(|dir| BrokerDir::look(dir)).collect();
             check_topic_ids(id, &dirs?, &before.replicas_to_check)?;
         }
+    } else if checks.log_dirs != LogDirAccess::Remote
+        && !before.replicas_to_check.is_empty()
+        && old.log_dirs().len() > 1
+    {
+        return Err(Failure::failed(format!("broker {id} has several log directories, and they can't be seen from here"))
+            .why("Kafka 2.8 leaves partition.metadata behind when it moves a replica to another disk, and KRaft mode would set that replica aside")
+            .next("use `zk2kraft migrate`, or run `zk2kraft step next --broker-config` on the broker's machine, as the broker's user"));
     }
     let failed = |why: String| Failure::failed(format!("no configuration can be made for broker {id}")).why(why);
     let controller = before.controller.clone().map_err(|why| {
@@ -116,4 +134,37 @@ pub(crate) async fn prepare(
         remarks.push(format!("as Kafka 4, broker {id} starts only with this in KAFKA_OPTS: {option}"));
     }
     Ok(Prepared { new, remarks })
+}
+
+#[cfg(test)]
+mod on_files {
+    use super::*;
+
+    #[tokio::test]
+    async fn disks_between_which_kafka_2_8_may_have_moved_a_replica_must_be_seen() {
+        use LogDirAccess::{Local, PossiblyLocal, Remote};
+        for (dirs, replicas, log_dirs, is_refused) in [
+            ("/absent/a,/absent/b", &["t-0"][..], Local, true),
+            ("/absent/a,/absent/b", &["t-0"], PossiblyLocal, true),
+            ("/absent/a,/absent/b", &["t-0"], Remote, false),
+            ("/absent/a,/absent/b", &[], PossiblyLocal, false),
+            ("/absent/a", &["t-0"], PossiblyLocal, false),
+        ] {
+            let before = BeforeRestart {
+                needed_at_start: [].into(),
+                started_with: Err(String::new()),
+                controller: Ok("controller.quorum.voters=9@c:1\ncontroller.listener.names=C\nlistener.security.protocol.map=C:PLAINTEXT".to_owned()),
+                silent: Vec::new(),
+                old_release: Some(BrokerRelease::V2_8),
+                replicas_to_check: replicas.iter().map(|it| (*it).to_owned()).collect(),
+            };
+            let old = BrokerConfig::parse(&format!("log.dirs={dirs}")).unwrap();
+            let failure = prepare(NodeId(1), &old, &before, Checks { log_dirs, ..Checks::default() }).await.err();
+            assert_eq!(
+                failure.map(|it| it.what().contains("several log directories")),
+                is_refused.then_some(true),
+                "{dirs} {log_dirs:?}"
+            );
+        }
+    }
 }

@@ -40,7 +40,7 @@ use crate::machine::AT_ONCE;
 use crate::restart::back::{missing, no_such_broker};
 use crate::restart::checks::{check_topic_ids, not_started};
 use crate::restart::disks::Disks;
-use crate::restart::prepare::{Checks, Prepared, describe_need_of_agent, prepare};
+use crate::restart::prepare::{Checks, LogDirAccess, Prepared, describe_need_of_agent, prepare};
 use crate::setup::MigrationFile;
 use crate::wording::{FailureText as _, counted, format_duration};
 
@@ -393,19 +393,25 @@ impl<'a> Roll<'a> {
                 ),
             Restarter::Command(..) => {}
         }
-        Ok(Ready { id, restarter, new, min_in_sync: old.min_in_sync(), remarks })
+        Ok(Ready {
+            id,
+            restarter,
+            new,
+            min_in_sync: old.min_in_sync(),
+            remarks,
+            replicas_to_check: before.replicas_to_check,
+        })
     }
 
     async fn convert(&self, id: NodeId, old: &BrokerConfig, before: &BeforeRestart) -> Result<Prepared, Failure> {
         if old.get("process.roles").is_none() {
             let RollOrder { kafka, despite_differences, .. } = &self.order;
-            return prepare(
-                id,
-                old,
-                before,
-                Checks { kafka: kafka.as_deref(), despite_differences: *despite_differences, is_elsewhere: true },
-            )
-            .await;
+            let log_dirs = match self.access {
+                BrokerAccess::Commands { .. } => LogDirAccess::PossiblyLocal,
+                BrokerAccess::Machines(_) => LogDirAccess::Remote,
+            };
+            let checks = Checks { kafka: kafka.as_deref(), despite_differences: *despite_differences, log_dirs };
+            return prepare(id, old, before, checks).await;
         }
         // An interrupted restart has already replaced the file.
         let refusals = refusals(old.written());
@@ -449,6 +455,8 @@ struct Ready<'a> {
     new: Properties,
     min_in_sync: Option<usize>,
     remarks: Vec<String>,
+    /// As in [`BeforeRestart`].
+    replicas_to_check: BTreeSet<String>,
 }
 
 enum Restarter<'a> {
@@ -467,7 +475,7 @@ impl Ready<'_> {
     async fn restart(&self) -> Result<(), Failure> {
         match &self.restarter {
             Restarter::Command(commands) => commands.restart(&self.new).await,
-            Restarter::Machine(host, _) => host.restart_in_kraft_mode(&self.new).await,
+            Restarter::Machine(host, _) => host.restart_in_kraft_mode(&self.new, &self.replicas_to_check).await,
         }
     }
 }

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use checks::Facts;
 use controller::failure::Failure;
 use controller::{create_private_dir, describe_controllers, fresh_bytes, read_client_security};
-use kafka_config::BrokerRelease;
 use kafka_config::controller_config::{QuorumConfig, keys};
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::private_file::write_private;
@@ -146,7 +145,7 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
     let Cluster { summary, facts } = ask_brokers(&zookeeper, &file, folder).await?;
     draft.add_shared_settings(&facts.brokers, args.migration_mode);
     draft.add_own_users(&folder.secret_lines()?, fresh_digits)?;
-    if let Some(release) = facts.brokers.old_release().filter(|it| *it >= BrokerRelease::OLDEST_SUPPORTED) {
+    if let Some(release) = facts.brokers.old_release().filter(|it| it.crosses_with_agent()) {
         file.brokers.agent = Some(AGENT_FOLDER.to_owned());
         draft.notes.push(format!(
             "beside {release}, new brokers will run with a small Java agent until the end of the migration. docs/old-releases.md has what it \

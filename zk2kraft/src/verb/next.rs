@@ -75,11 +75,14 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let Some(id) = broker else { return Ok(outcome.say(words)) };
     let before: BeforeRestart = leader.ask(&Request::BeforeRestart { broker: id.0 }).await?;
     let (Some((_, old)), Some(write)) = (&asked_for, &args.write) else {
-        return Ok(before.silent.iter().fold(outcome, Outcome::say).say(words));
+        let unchecked = "if it has several log directories, run this with --broker-config on its machine first, because Kafka 2.8 may have left a replica without its topic's id";
+        let remarks = before.silent.iter().cloned().chain(before.old_release.map(describe_need_of_agent));
+        let remarks = remarks.chain((!before.replicas_to_check.is_empty()).then(|| unchecked.to_owned()));
+        return Ok(remarks.fold(outcome, Outcome::say).say(words));
     };
     let output = Output::begin(write, shell)?;
     let checks =
-        Checks { kafka: args.kafka.as_deref(), despite_differences: args.despite_differences, is_elsewhere: false };
+        Checks { kafka: args.kafka.as_deref(), despite_differences: args.despite_differences, ..Checks::default() };
     let prepared = prepare(id, old, &before, checks).await?;
     leader.ask::<()>(&Request::AllowRestart { question, by: operator(), valid_for: None }).await?;
     let outcome =
