@@ -41,7 +41,7 @@ pub trait SettingsRules: std::fmt::Debug + Send + Sync {
 /// The results of the probes so far.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
-    tried: Mutex<BTreeMap<NodeId, Probed>>,
+    tried: Mutex<BTreeMap<NodeId, ProbeAttempt>>,
     rules: Option<Arc<dyn SettingsRules>>,
 }
 
@@ -93,7 +93,7 @@ impl TcpBrokerChannel {
 }
 
 #[derive(Debug)]
-struct Probed {
+struct ProbeAttempt {
     incarnation_id: IncarnationId,
     result: ProbeResult,
     pauses: Pauses,
@@ -102,7 +102,7 @@ struct Probed {
 }
 
 impl Probes {
-    fn known(&self) -> MutexGuard<'_, BTreeMap<NodeId, Probed>> {
+    fn known(&self) -> MutexGuard<'_, BTreeMap<NodeId, ProbeAttempt>> {
         self.tried.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -133,7 +133,8 @@ impl Probes {
             Outcome::Asked(Err(trouble)) => ProbeResult::Failed(trouble.to_string()),
             Outcome::Asked(Ok(_)) => ProbeResult::Passed,
         };
-        let probed = Probed { incarnation_id: receiver.incarnation_id, result, pauses, due: Instant::now() + pause };
+        let probed =
+            ProbeAttempt { incarnation_id: receiver.incarnation_id, result, pauses, due: Instant::now() + pause };
         known.insert(receiver.id, probed);
     }
 }

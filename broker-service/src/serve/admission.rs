@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep};
 use super::CurrentBrokers;
 
 /// The feature that the Java agent adds to a broker's registration. It is not written into the log.
-pub const AGENT_FEATURE: &str = "zk2kraft.agent";
+pub(super) const AGENT_FEATURE: &str = "zk2kraft.agent";
 
 /// A broker that has not asked for the log for this long is forgotten.
 const APPLICANT_KEPT: Duration = Duration::from_secs(300);

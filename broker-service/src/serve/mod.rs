@@ -33,7 +33,6 @@ use migration::gate::WriteClass;
 use store_kraft::fetch::ObservedLog;
 
 pub use self::admin::AdminOptions;
-pub use self::admission::AGENT_FEATURE;
 pub use self::partitions::{UncleanElections, alive};
 
 pub(crate) use self::failed::failed;

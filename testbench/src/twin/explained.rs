@@ -215,7 +215,7 @@ const EXPLANATIONS: &[Explanation] = &[
         covers: |it, _| {
             let limits = ["config message.timestamp.before.max.ms", "config message.timestamp.after.max.ms"];
             // Releases before 3.6 have neither.
-            let is_new = it.reference == ABSENT && it.migrated.ends_with(" from STATIC_BROKER_CONFIG");
+            let is_new = it.reference == ABSENT && it.migrated == format!("{} from STATIC_BROKER_CONFIG", i64::MAX);
             limits.contains(&it.about())
                 && (is_new || it.reference.replace("DEFAULT_CONFIG", "STATIC_BROKER_CONFIG") == it.migrated)
         },

@@ -9,7 +9,7 @@ use zk2kraft::cli::columns;
 use super::OnlineOptions;
 use super::franz_go::FranzGoResult;
 use super::settings::SettingsChanged;
-use super::stored::Stored;
+use super::stored::StorageReport;
 use super::tools::Online;
 use super::workload::{Outcome, Pause};
 
@@ -99,7 +99,7 @@ pub(super) struct Report {
     clients: Option<Outcome>,
     /// The settings that were changed continuously, if requested.
     settings: Option<SettingsChanged>,
-    stored: Stored,
+    stored: StorageReport,
 }
 
 /// The longest pause of a phase, as measured by `of`.
@@ -134,11 +134,11 @@ impl Report {
             ended_early: failures.iter().flat_map(zk2kraft::wording::FailureText::lines).collect(),
             clients,
             settings,
-            stored: Stored::default(),
+            stored: StorageReport::default(),
         }
     }
 
-    pub(super) fn with_stored(self, stored: Stored) -> Self {
+    pub(super) fn with_stored(self, stored: StorageReport) -> Self {
         Self { stored, ..self }
     }
 
@@ -183,7 +183,7 @@ impl Report {
                 counts.transactions,
             )
         }));
-        let Stored { commits, coordinator_changes, equal_partitions, broken } = &self.stored;
+        let StorageReport { commits, coordinator_changes, equal_partitions, broken } = &self.stored;
         lines.push(format!(
             "offsets: {commits} commits acknowledged, read back through {coordinator_changes} changes of coordinator; \
              replicas: equal on disk in {equal_partitions} partitions; {} faults in these",

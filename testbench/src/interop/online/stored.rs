@@ -25,7 +25,7 @@ const COMPARED: [&str; 3] = ["work-", "__consumer_offsets-", "__transaction_stat
 
 /// What was found.
 #[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct Stored {
+pub(super) struct StorageReport {
     /// Commits of offsets that were acknowledged.
     pub(super) commits: u64,
     /// How often a group was found at another coordinator than before.
@@ -38,7 +38,7 @@ pub(super) struct Stored {
 /// Commits offsets all the time. Before each commit it reads the group's offsets back, so that a later commit hides no loss.
 pub(super) struct Committer {
     is_stopped: Arc<AtomicBool>,
-    task: JoinHandle<Stored>,
+    task: JoinHandle<StorageReport>,
 }
 
 impl Committer {
@@ -49,7 +49,7 @@ impl Committer {
     }
 
     /// Stops it, and compares the replicas in these log directories. All other clients must have stopped.
-    pub(super) async fn finish(self, log_dirs: &[PathBuf]) -> Stored {
+    pub(super) async fn finish(self, log_dirs: &[PathBuf]) -> StorageReport {
         self.is_stopped.store(true, Ordering::Relaxed);
         let mut stored = self.task.await.unwrap_or_default();
         let mut unequal = Vec::new();
@@ -67,8 +67,8 @@ impl Committer {
     }
 }
 
-async fn keep_committing(mut ledger: OffsetLedger, is_stopped: Arc<AtomicBool>) -> Stored {
-    let (mut stored, mut coordinators) = (Stored::default(), BTreeMap::new());
+async fn keep_committing(mut ledger: OffsetLedger, is_stopped: Arc<AtomicBool>) -> StorageReport {
+    let (mut stored, mut coordinators) = (StorageReport::default(), BTreeMap::new());
     let (mut unconfirmed, mut deadline) = (BTreeSet::from(GROUPS), None);
     for partition in (0..PARTITIONS).cycle() {
         if is_stopped.load(Ordering::Relaxed) {
