@@ -24,6 +24,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::copy::is_transaction_record;
 use crate::finalization::{Blocker, DIFFERENCES_NAMED, Finalization, blockers_in_store};
 use crate::first_configs::{Disclosure, FirstConfigs};
+use crate::propagate::DeletedTopics;
 use crate::shared;
 
 /// Records that are merged into one batch for ZooKeeper when the log is ahead. Larger batches fill the multi requests
@@ -184,6 +185,7 @@ pub(crate) struct DualWriter {
     progress: Arc<watch::Sender<DualWriteProgress>>,
     kept: Acknowledged,
     first_configs: Option<FirstConfigs>,
+    deleted_topics: DeletedTopics,
 }
 
 struct InFlight {
@@ -220,7 +222,13 @@ impl DualWriter {
             progress,
             kept,
             first_configs: None,
+            deleted_topics: DeletedTopics::default(),
         }
+    }
+
+    /// Keeps the topics that brokers create apart from these.
+    pub(crate) fn after_deletions(self, deleted_topics: DeletedTopics) -> Self {
+        Self { deleted_topics, ..self }
     }
 
     /// Protects the configs of new topics, if brokers write settings too.
@@ -470,7 +478,11 @@ impl DualWriter {
     async fn append_settings(&mut self, lacking: Vec<VersionedRecord>) -> Result<bool> {
         let mut appended = false;
         for records in shared::appends(lacking) {
-            let fitting = |image: &MetadataImage| shared::fitting(&records, image);
+            let fitting = |image: &MetadataImage| {
+                let mut fitting = shared::fitting(&records, image);
+                self.deleted_topics.raise_leader_epochs(fitting.iter_mut().map(|it| &mut it.record), image);
+                fitting
+            };
             appended |= append_at_the_end(&*self.log, self.epoch, fitting).await?.is_some();
         }
         Ok(appended)

@@ -99,6 +99,9 @@ async fn attempt(
         None => link.insert(connect_to_registered_run(route, message.controller()).await?),
     };
     let answered = answered(route.receiver.id, link, queue, message, turns).await?;
+    if answered.codes.contains(&KafkaError::KafkaStorageError.code()) {
+        queue.note_storage_error();
+    }
     refusals(&route.receiver, message, answered)
 }
 

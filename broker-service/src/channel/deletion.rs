@@ -32,7 +32,7 @@ type Topic = TopicStates<StopReplicaPartition>;
 /// Deletes the replicas that belong to the topics in the request. Returns the error codes of the responses.
 pub(super) async fn delete(from: NodeId, link: &mut Link, request: &StopReplicaRequest) -> Result<Vec<i16>, Trouble> {
     let own = request.stamp.controller.id;
-    let (mut confirmed, mut others) = (Vec::new(), Vec::new());
+    let (mut confirmed, mut others, mut failures) = (Vec::new(), Vec::new(), Vec::new());
     let mut unasked: Vec<&Topic> = request.topics.iter().collect();
     while !unasked.is_empty() {
         let (asked, later) = each_name_once(unasked);
@@ -45,6 +45,8 @@ pub(super) async fn delete(from: NodeId, link: &mut Link, request: &StopReplicaR
             // The error concerns the whole request, and StopReplica would get the same one.
             return Ok(vec![answer.error_code]);
         }
+        let codes = answer.topics.iter().flat_map(|it| &it.partition_errors).map(|it| it.error_code);
+        failures.extend(codes.filter(|code| *code == KafkaError::KafkaStorageError.code()));
         for topic in asked {
             let of_topic = confirmed_by(&answer, topic);
             others.extend((of_topic.partitions.len() < topic.partitions.len()).then_some((&*topic.name, topic.id)));
@@ -58,12 +60,15 @@ pub(super) async fn delete(from: NodeId, link: &mut Link, request: &StopReplicaR
         tracing::info!(broker = %from, topics, "topics were removed from a broker that has replicas of other topics under the same names; these are kept");
     }
     if confirmed.is_empty() {
-        return Ok(Vec::new());
+        return Ok(failures);
     }
     let request = StopReplicaRequest { stamp: request.stamp, topics: confirmed };
     let version = link.control_versions(own).await?.stop_replica;
     let answer = link.ask(&stop_replica(&request), version, own).await?;
-    Ok(std::iter::once(answer.error_code).chain(answer.partition_errors.iter().map(|it| it.error_code)).collect())
+    Ok(std::iter::once(answer.error_code)
+        .chain(answer.partition_errors.iter().map(|it| it.error_code))
+        .chain(failures)
+        .collect())
 }
 
 /// The first topic of each name, and the rest: a request can contain a name only once, but a topic may have been

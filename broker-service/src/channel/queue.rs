@@ -28,7 +28,7 @@ struct Inner {
     owed: Option<Unanswered>,
     /// What was answered so far, without what is still in the queue.
     delivery: Delivery,
-    /// The offset up to which everything was answered, and nothing refused.
+    /// The offset up to which everything was answered.
     taken: Option<Offset>,
     has_refused: bool,
     /// Whether another controller has sent it the full state. That counts once the broker has answered any request.
@@ -85,6 +85,11 @@ impl Queue {
         inner.has_refused |= !inner.delivery.offline.partitions.is_empty();
     }
 
+    /// The broker could not reach some replica, so a deletion may have to be sent again when it is back with that disk.
+    pub(super) fn note_storage_error(&self) {
+        self.inner().has_refused = true;
+    }
+
     /// Removes `done` if it is still the first one. The broker has answered it, and `refused` some of it.
     pub(super) fn done(&self, done: &Arc<Message>, refused: Vec<String>) {
         let mut inner = self.inner();
@@ -126,11 +131,11 @@ impl Queue {
         }
     }
 
-    /// The offset up to which the broker has accepted everything; `None` if it has not yet, or has refused anything.
+    /// The offset up to which the broker has answered everything; `None` if it has not yet.
     pub(super) fn taken(&self) -> Option<TakenUpTo> {
         let inner = self.inner();
-        let end = inner.taken.filter(|_| !inner.has_refused)?;
-        Some(TakenUpTo { end, is_all: inner.requests.is_empty() && inner.owed.is_none() })
+        let is_all = inner.requests.is_empty() && inner.owed.is_none();
+        Some(TakenUpTo { end: inner.taken?, is_all, has_refused: inner.has_refused })
     }
 
     /// What the broker has accepted.

@@ -148,6 +148,13 @@ fn check_topic(
             let conflict = format!("message.format.version is {format}, with which the oldest broker would not start");
             return Err(Reason::Conflict { conflict, remedy: "leave it out" });
         }
+        let is_obeyed = defaults.newest_message_format.is_some_and(ProtocolVersion::is_before_3_0);
+        if let Some(format) = format.filter(|it| is_obeyed && *it < ProtocolVersion::WITH_LEADER_EPOCHS) {
+            let conflict = format!(
+                "message.format.version is {format}, which has no leader epochs, so new brokers could not replicate the topic"
+            );
+            return Err(Reason::Conflict { conflict, remedy: "leave it out" });
+        }
     }
     check_topic_whole(before, after, &defaults.inherited(image), defaults.remote_storage)?;
     check_for_target(defaults.target, ConfigResourceType::Topic, before, after)

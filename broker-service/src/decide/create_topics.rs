@@ -101,12 +101,27 @@ pub fn create_topics(
     wanted: &[NewTopic],
     charge: Charge<'_>,
 ) -> Decided<Outcomes> {
+    create_topics_beside_deletions(fitness, defaults, wanted, charge, |_| false)
+}
+
+/// The same, while the names for which `is_being_deleted` holds are still taken.
+pub fn create_topics_beside_deletions(
+    fitness: &ClusterFitness<'_>,
+    defaults: &TopicDefaults,
+    wanted: &[NewTopic],
+    charge: Charge<'_>,
+    is_being_deleted: impl Fn(&str) -> bool,
+) -> Decided<Outcomes> {
     let (placer, taken) = (Placer::over(fitness.image), TakenNames::of(fitness.image.topics()));
     super::each(
         wanted,
         |topic| topic.name.clone(),
         |topic| {
             taken.check(&topic.name)?;
+            if is_being_deleted(&topic.name) {
+                let why = format!("topic {} is marked for deletion", topic.name);
+                return Err(Refused::new(KafkaError::TopicAlreadyExists, why));
+            }
             create(fitness, &placer, defaults, topic, charge)
         },
     )

@@ -31,11 +31,13 @@ pub struct Receiver {
 /// How much of what it was sent a broker has taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TakenUpTo {
-    /// The broker has taken the log up to here (exclusive): it has answered every request up to this point, has refused
-    /// none, and was sent everything before.
+    /// The broker has taken the log up to here (exclusive): it has answered every request up to this point, and was
+    /// sent everything before.
     pub end: Offset,
     /// Whether no request is left unanswered.
     pub is_all: bool,
+    /// Whether it has refused any, so that it may lack something.
+    pub has_refused: bool,
 }
 
 /// What happened to requests that were handed over.
@@ -98,7 +100,8 @@ pub trait BrokerChannel: Send + Sync {
     /// `Unavailable`: the channel has been stopped. `Conflict`: no queue is open for the broker. None is queued then.
     async fn send(&self, receiver: NodeId, requests: Vec<BrokerRequest>, end: Offset) -> Result<Enqueued>;
 
-    /// How much each broker has taken. The next controller must send everything to a broker that is missing here.
+    /// How much each broker has taken. The next controller must send everything to a broker that is missing here, or has refused something.
+    /// A deleted topic's name stays taken while one of its brokers is missing here.
     fn taken(&self) -> BTreeMap<NodeId, TakenUpTo> {
         BTreeMap::new()
     }

@@ -10,7 +10,7 @@
 //! | --- | --- |
 //! | the log has it too | no |
 //! | the log removed that topic, by id, or moved the partition away, and this controller has seen the step, or read it in the log | yes |
-//! | the same, but too long ago | no |
+//! | the same, but too long ago, or the broker has accepted that deletion before | no |
 //! | the log never had that topic, or has another one of the name | no |
 //!
 //! Only the broker can tell whether the replica belongs to that very topic, so the channel checks with it before
@@ -49,6 +49,8 @@ struct Departure {
     name: Arc<str>,
     /// The brokers that had a replica until then, and have none since.
     brokers: Vec<NodeId>,
+    /// Those of them that are not known to have deleted it.
+    unconfirmed: Vec<NodeId>,
     /// The log no longer has the partition from here on (exclusive end).
     by: Offset,
 }
@@ -72,6 +74,13 @@ impl Departures {
     /// Whether some partitions may have been forgotten.
     pub(super) fn is_full(&self) -> bool {
         self.partitions.len() >= PARTITIONS_MAX
+    }
+
+    /// `taken` returns the offset (exclusive) up to which a broker has accepted everything.
+    pub(super) fn confirm(&mut self, taken: impl Fn(NodeId) -> Option<Offset>) {
+        for (_, Departure { unconfirmed, by, .. }) in &mut self.partitions {
+            unconfirmed.retain(|id| taken(*id) < Some(*by));
+        }
     }
 
     fn forget_the_oldest(&mut self) {
@@ -107,8 +116,8 @@ impl Departures {
             let stays = |id: &NodeId| is.is_some_and(|is| is.replicas.contains(id));
             let brokers: Vec<NodeId> = was.replicas.iter().copied().filter(|id| !stays(id)).collect();
             if let Some(name) = before.topics().name(key.topic_id).filter(|_| !brokers.is_empty()) {
-                self.partitions
-                    .push_back((*key, Departure { name: Arc::clone(name), brokers, by: image.position().end_offset }));
+                let (name, by) = (Arc::clone(name), image.position().end_offset);
+                self.partitions.push_back((*key, Departure { name, unconfirmed: brokers.clone(), brokers, by }));
             }
         }
         self.forget_the_oldest();
@@ -125,7 +134,9 @@ impl Departures {
         let (mut deleted, mut stopped, mut anew) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let topics = self.seen.topics();
         let since = but.map(|but| but.position().end_offset);
-        for (key, Departure { name, brokers, .. }) in self.partitions.iter().filter(|(_, it)| Some(it.by) > since) {
+        for (key, Departure { name, brokers, unconfirmed, .. }) in
+            self.partitions.iter().filter(|(_, it)| Some(it.by) > since)
+        {
             let there = topics.partition(key.topic_id, key.partition);
             let namesake = topics.id(name).map(|topic_id| TopicPartition { topic_id, ..*key });
             let namesake = namesake.and_then(|key| Some((key, topics.partition(key.topic_id, key.partition)?)));
@@ -136,7 +147,7 @@ impl Departures {
             let has = |registration: Option<&Arc<PartitionRegistration>>, id| {
                 registration.is_some_and(|registration| registration.replicas.contains(id))
             };
-            let left = brokers.iter().filter(|id| !has(there, id) && !has(was, id));
+            let left = unconfirmed.iter().filter(|id| !has(there, id) && !has(was, id));
             for id in left.filter(|id| receivers.contains_key(id)) {
                 stopped.insert((*id, *key), (name, there.map(|there| there.leader_epoch)));
                 if let Some((key, is)) = namesake.filter(|(_, is)| is.replicas.contains(id)) {

@@ -41,6 +41,7 @@
 
 mod before;
 mod channel;
+mod deleted_topics;
 mod departures;
 mod deputies;
 mod plan;
@@ -49,6 +50,7 @@ mod request;
 
 pub use before::Before;
 pub use channel::{BrokerChannel, Enqueued, Receiver, TakenUpTo};
+pub use deleted_topics::DeletedTopics;
 pub(crate) use departures::Departures;
 pub use deputies::deputies;
 pub(crate) use plan::in_zookeeper_mode;

@@ -292,9 +292,9 @@ impl Propagator {
         }
     }
 
-    /// How much of the log each broker has taken, computed from what it has taken of its queue.
-    pub fn taken(&self, of_queues: &BTreeMap<NodeId, TakenUpTo>) -> BTreeMap<NodeId, (BrokerEpoch, Offset)> {
-        let taken = |(id, (receiver, standing)): (&NodeId, &(Receiver, Standing))| {
+    /// How much of the log each broker has answered, computed from what it has answered of its queue.
+    pub(crate) fn answered(&self, of_queues: &BTreeMap<NodeId, TakenUpTo>) -> BTreeMap<NodeId, Offset> {
+        let answered = |(id, (_, standing)): (&NodeId, &(Receiver, Standing))| {
             let up_to = of_queues.get(id)?;
             let end = match standing {
                 // No change since then has concerned it.
@@ -302,9 +302,20 @@ impl Propagator {
                 Standing::Told(_) | Standing::Busy(_) | Standing::Owed { .. } => up_to.end,
                 Standing::Greeted | Standing::Closing => return None,
             };
-            Some((*id, (receiver.epoch?, end)))
+            Some((*id, end))
         };
-        self.brokers.iter().filter_map(taken).collect()
+        self.brokers.iter().filter_map(answered).collect()
+    }
+
+    /// The same for the brokers that have refused nothing, each with its epoch.
+    pub fn taken(&self, of_queues: &BTreeMap<NodeId, TakenUpTo>) -> BTreeMap<NodeId, (BrokerEpoch, Offset)> {
+        let accepted = self.answered(of_queues).into_iter().filter(|(id, _)| !of_queues[id].has_refused);
+        accepted.filter_map(|(id, end)| Some((id, (self.brokers[&id].0.epoch?, end)))).collect()
+    }
+
+    /// Takes the result of [`Self::taken`]. A deletion that a broker has taken is not sent again after its next restart.
+    pub fn forget_taken_deletions(&mut self, taken: &BTreeMap<NodeId, (BrokerEpoch, Offset)>) {
+        self.departures.confirm(|id| taken.get(&id).map(|(_, end)| *end));
     }
 
     /// None of the last order for this broker was carried out, because it has not taken what it was sent before. It is

@@ -18,6 +18,7 @@ use super::registry::Registry;
 use crate::driver::State;
 use crate::dual_write::{HoldRequest, SettingsTurn, TurnRequest, take_turn};
 use crate::finalization::{Finalization, FinalizationCheck, FinalizeOptions, not_dual_writing, refusal_by};
+use crate::propagate::DeletedTopics;
 use crate::status::Status;
 
 /// The arguments of [`MigrationHandle::go`].
@@ -54,6 +55,7 @@ pub struct MigrationHandle {
     pub(super) registry: Registry,
     pub(super) log: Arc<dyn MetadataLog>,
     pub(super) finalization_check: Option<Arc<dyn FinalizationCheck>>,
+    pub(super) deleted_topics: DeletedTopics,
     /// Whether a full sync was requested.
     pub(super) mends: Arc<watch::Sender<bool>>,
     /// See [`Self::leaders_are_elected`].
@@ -76,6 +78,11 @@ impl MigrationHandle {
     /// The newest status, to read or to wait on.
     pub fn watch(&self) -> watch::Receiver<Status> {
         self.status.clone()
+    }
+
+    /// The topics that brokers may still have after their deletion. A controller that creates topics or partitions must consult it.
+    pub fn deleted_topics(&self) -> &DeletedTopics {
+        &self.deleted_topics
     }
 
     /// Writes what the log has now, waits for it to be settled, and pauses dual-write until the returned guard is

@@ -43,6 +43,7 @@ use crate::dual_write::{Acknowledged, DualWriteProgress, FinalizeRequest, Reques
 use crate::finalization::{Finalization, FinalizationCheck, FinalizeOptions, blockers, not_dual_writing, refusal_by};
 use crate::first_configs::Disclosure;
 use crate::ports::Ports;
+use crate::propagate::DeletedTopics;
 use crate::resignation::should_resign;
 use crate::status::{Reasons, Status, Waiting};
 
@@ -138,6 +139,7 @@ impl Migration {
             registry: registry.clone(),
             log: Arc::clone(&ports.log),
             finalization_check: ports.finalization_check.clone(),
+            deleted_topics: DeletedTopics::default(),
             mends: Arc::default(),
             elected: Arc::default(),
         };
@@ -150,6 +152,7 @@ impl Migration {
                 present: registry.present(),
                 announcer: ports.controllers.announcer(),
                 disclosure: disclosure.clone(),
+                deleted_topics: handle.deleted_topics.clone(),
             };
             Telling::new(Arc::clone(&ports.log), channel, listener, options.among_brokers.clone(), sources)
         });
@@ -168,6 +171,7 @@ impl Migration {
                 dual_write: Arc::new(watch::Sender::new(DualWriteProgress::default())),
                 acknowledged: Acknowledged::default(),
                 disclosure,
+                deleted_topics: handle.deleted_topics.clone(),
                 turns: Arc::new(Mutex::new(turns)),
                 overrules: Arc::new(AtomicBool::new(options.overrule_zk_governed)),
                 started: tokio::time::Instant::now(),

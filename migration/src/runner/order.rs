@@ -29,6 +29,7 @@ use crate::dual_write::{
     image_at, led_by_another,
 };
 use crate::first_configs::Disclosure;
+use crate::propagate::DeletedTopics;
 use crate::propagate::{BrokerChannel, in_zookeeper_mode};
 use crate::shared;
 use crate::store_answers::{check_capability, check_next};
@@ -75,6 +76,7 @@ pub(super) struct Shared {
     pub(super) dual_write: Arc<watch::Sender<DualWriteProgress>>,
     pub(super) acknowledged: Acknowledged,
     pub(super) disclosure: Disclosure,
+    pub(super) deleted_topics: DeletedTopics,
     /// Requests for the turn to change settings. The running dual writer serves them.
     pub(super) turns: Arc<Mutex<mpsc::Receiver<TurnRequest>>>,
     /// The operator's permission to leave ZK_GOVERNED, until the log has what the other controller wrote.
@@ -408,7 +410,8 @@ impl Shared {
             let batch_end = claimed.and_then(|claimed| claimed.batch_end);
             let batch_end = batch_end.filter(|end| *end > image.position().end_offset);
             let writer = DualWriter::new(self.log, epoch, writer, image, batch_end, self.dual_write, self.acknowledged)
-                .protecting_first_configs(self.disclosure);
+                .protecting_first_configs(self.disclosure)
+                .after_deletions(self.deleted_topics);
             let ended = match writer.run(requests, &mut *self.turns.lock().await).await {
                 Ended::Failed(error) => Event::Failed(error),
                 Ended::Finalized => Event::Finalized,

@@ -18,7 +18,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::watched::Brokers;
 use crate::first_configs::Disclosure;
-use crate::propagate::{ActingController, Before, BrokerChannel, Departures, Propagator};
+use crate::propagate::{ActingController, Before, BrokerChannel, DeletedTopics, Departures, Propagator};
 
 /// How long to wait after a failure of the channel.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -40,6 +40,9 @@ const READ_WITHIN: Duration = Duration::from_secs(1);
 
 /// How often the other controllers are informed of what brokers have taken.
 const ANNOUNCED_EVERY: Duration = Duration::from_millis(500);
+
+/// How often it is checked whether brokers have deleted a topic. A client may be waiting to create it again.
+const CONFIRMED_EVERY: Duration = Duration::from_millis(20);
 
 /// The last leadership in which all partitions that can have a leader among the live brokers have one.
 pub(super) type Elected = watch::Receiver<Option<KRaftLeaderEpoch>>;
@@ -104,6 +107,7 @@ pub(super) struct Sources {
     pub(super) present: watch::Receiver<Option<Brokers>>,
     pub(super) announcer: Option<Arc<dyn Announcer>>,
     pub(super) disclosure: Disclosure,
+    pub(super) deleted_topics: DeletedTopics,
 }
 
 impl Sources {
@@ -125,9 +129,10 @@ impl Sources {
         }
     }
 
-    fn announce(&self, propagator: &Propagator, controller: ActingController, channel: &dyn BrokerChannel) {
+    fn announce(&self, propagator: &mut Propagator, controller: ActingController, channel: &dyn BrokerChannel) {
+        let brokers = propagator.taken(&channel.taken());
+        propagator.forget_taken_deletions(&brokers);
         if let Some(announcer) = &self.announcer {
-            let brokers = propagator.taken(&channel.taken());
             announcer.brokers_have_taken(Taken { zk_epoch: controller.zk_epoch, brokers });
         }
     }
@@ -165,6 +170,7 @@ async fn tell(
             // A deletion under another leader must be sent by this one if a broker is unreachable until then.
             let image = log.image();
             departures.follow(&image);
+            sources.deleted_topics.follow(&image);
             tokio::select! {
                 changed = acting.changed() => if changed.is_err() { return },
                 committed = log.committed(image.position().end_offset) => if committed.is_err() { return },
@@ -190,6 +196,7 @@ async fn tell(
             propagator.follow_log_dir_failures(present);
         }
         let image = log.image();
+        sources.deleted_topics.follow(&image);
         sources.disclosure.disclose(&image).await;
         let end = image.position().end_offset;
         let began = Instant::now();
@@ -210,11 +217,13 @@ async fn tell(
             }
         }
         loop {
+            let is_deleting = sources.deleted_topics.confirm(&propagator.answered(&channel.taken()));
             tokio::select! {
                 changed = acting.changed() => if changed.is_err() { return },
                 committed = log.committed(end) => if committed.is_err() { return },
                 Ok(()) = sources.present.changed() => {}
                 () = tokio::time::sleep_until(later.unwrap_or(began)), if later.is_some() => {}
+                () = tokio::time::sleep(CONFIRMED_EVERY), if is_deleting => continue,
                 _ = announces.tick() => {
                     sources.announce(propagator, controller, &*channel);
                     continue;

@@ -190,7 +190,7 @@ impl BrokerChannel for Cluster {
     fn taken(&self) -> BTreeMap<NodeId, TakenUpTo> {
         let inner = self.inner();
         let of = |(id, queue): (&NodeId, &VecDeque<BrokerRequest>)| {
-            Some((*id, TakenUpTo { end: inner.taken[id]?, is_all: queue.is_empty() }))
+            Some((*id, TakenUpTo { end: inner.taken[id]?, is_all: queue.is_empty(), has_refused: false }))
         };
         inner.queues.iter().filter_map(of).collect()
     }

@@ -6,7 +6,8 @@ use broker_registry::watched_incarnation;
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{
-    BrokerEpoch, DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId, ZkControllerEpoch, ZkVersion,
+    BrokerEpoch, DirectoryId, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionId, TopicId, ZkControllerEpoch,
+    ZkVersion,
 };
 use metadata_core::image::{Endpoint, MetadataImage};
 use metadata_core::leadership::{Fence, KraftLeadership, Leadership, ZkClaim};
@@ -618,9 +619,21 @@ fn a_broker_that_was_away_is_told_to_delete_what_the_log_has_taken_from_it_and_n
             to_it.into_iter().filter(|line| !line.contains(" FULL ") && !line.ends_with("open")).collect()
         };
         assert_eq!(told(&mut propagator), expected, "{what}");
-        // Every claim sends it again, because it is not known what has arrived.
+        // Every claim sends it again, until it is known to have arrived.
         propagator.claimed(controller(8));
         assert_eq!(told(&mut propagator), expected, "{what}, after another claim");
+        let end = image.position().end_offset;
+        for (taken, expected) in [(Offset::ZERO, expected), (end, &[][..])] {
+            propagator.forget_taken_deletions(&[(NodeId(2), (BrokerEpoch(21), taken))].into());
+            propagator.claimed(controller(9));
+            let stops = |lines: Vec<String>| lines.into_iter().filter(|it| it.contains("stop")).collect::<Vec<_>>();
+            let expected = expected.iter().map(ToString::to_string).collect();
+            assert_eq!(
+                stops(told(&mut propagator)),
+                stops(expected),
+                "{what}, once it has taken the log up to {taken}"
+            );
+        }
         // A controller that has not seen the deletion concludes nothing from what the image lacks.
         assert_eq!(told(&mut Propagator::new(controller(9), "PLAINTEXT")), [""; 0], "{what}, unseen");
     }

@@ -169,6 +169,9 @@ fn no_topic_gets_a_message_format_that_an_old_broker_does_not_know() {
     for (oldest, format, is_refused) in [
         (V2_8, "2.8-IV1", false),
         (V2_8, "3.0", true),
+        (V2_8, "0.10.2", true),
+        (V2_8, "0.11.0", false),
+        (V3_0, "0.10.2", false),
         (V3_0, "3.0-IV1", false),
         (V3_3, "3.4", true),
         (V3_9, "3.9", false),

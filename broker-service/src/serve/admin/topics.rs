@@ -15,7 +15,7 @@ use metadata_core::id::{PartitionId, TopicId};
 use metadata_core::image::MetadataImage;
 
 use super::mutations::RequestQuota;
-use super::{Admin, fresh_id, told, topic_denied};
+use super::{Admin, TOLD_WITHIN, fresh_id, told, topic_denied};
 use crate::convert::{from_kafka, node, text, to_kafka, topic_name};
 use crate::decide::assignment::Assignment;
 use crate::decide::authorize::{Action, Operation};
@@ -40,8 +40,18 @@ impl Admin {
         let (allowed, denied): (Vec<_>, Vec<_>) = request.topics.iter().partition(allowed);
         let wanted: Vec<NewTopic> = allowed.into_iter().map(new_topic).collect::<Result<_, _>>()?;
         let quota = self.mutations.request(&self.log.image(), caller, version >= 6);
+        let (deleted, names) = (self.migration.deleted_topics(), wanted.iter().map(|it| &*it.name).collect::<Vec<_>>());
+        // A name that is still taken afterwards is refused below.
+        _ = tokio::time::timeout(TOLD_WITHIN, deleted.wait_until_deleted(&names, &self.log.image())).await;
         let decide = |fitness: &ClusterFitness<'_>, charge: Charge<'_>| {
-            create_topics::create_topics(fitness, &self.topic_defaults(), &wanted, charge)
+            let is_being_deleted = |name: &str| deleted.is_being_deleted(name, fitness.image);
+            create_topics::create_topics_beside_deletions(
+                fitness,
+                &self.topic_defaults(),
+                &wanted,
+                charge,
+                is_being_deleted,
+            )
         };
         let outcomes = self.write_charged(&quota, request.timeout_ms, request.validate_only, decide).await?;
         let denied =

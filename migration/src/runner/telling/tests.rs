@@ -130,6 +130,7 @@ fn telling(log: &MemLog, channel: &Arc<RecordedChannel>) -> Telling {
             present: watch::channel(None).1,
             announcer: None,
             disclosure: Disclosure::default(),
+            deleted_topics: DeletedTopics::default(),
         },
     );
     drop(tokio::spawn(work));

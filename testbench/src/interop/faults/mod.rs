@@ -17,6 +17,7 @@ mod failing_trial;
 mod hasty_rollback;
 mod hidden_settings;
 mod interrupted_takeover;
+mod lagging_deletion;
 mod late_topics;
 mod left_out_broker;
 mod locked_partition;
@@ -97,6 +98,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "missed-trial", labels: &[], run: |run| Box::pin(missed_trial::run(run)) },
     Scenario { name: "locked-partition", labels: &[], run: |run| Box::pin(locked_partition::run(run)) },
     Scenario { name: "recreated-topic", labels: &[], run: |run| Box::pin(recreated_topic::run(run)) },
+    Scenario { name: "lagging-deletion", labels: &[], run: |run| Box::pin(lagging_deletion::run(run)) },
     Scenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },
     Scenario { name: "user-deleted-later", labels: &[], run: |run| Box::pin(deleted_user::run_after_hand_over(run)) },
     Scenario { name: "regranted-right", labels: &[], run: |run| Box::pin(regranted_right::run(run)) },
