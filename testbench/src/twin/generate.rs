@@ -54,15 +54,23 @@ pub(super) fn broker_configs_changed_by(request: &Request) -> Vec<&'static str> 
 const OF_PARTITIONS: u32 = 35;
 const ALL_KINDS: u32 = 100;
 
+/// Old releases refuse writes to a topic with fewer replicas than this, and new ones don't (`docs/what-changes.md`). Every later answer
+/// about such a topic would differ, so their histories leave it at 1.
+const MIN_IN_SYNC: &str = "min.insync.replicas";
+
 const GROUPS: [&str; 2] = ["billing", "audit"];
 const TRANSACTIONAL_IDS: [&str; 2] = ["payments", "refunds"];
 
 pub(super) fn generate_history(seed: u64, shapes: &[Shape], quick: bool, from: Release) -> History {
     let mut settings = BrokerSettings::draw(seed, shapes);
     settings.uses_migration_settings &= !from.needs_agent();
+    if from.needs_agent() {
+        settings.lines.remove(MIN_IN_SYNC);
+    }
     let mut generator = Generator {
         random: Random::of(seed, "steps", 0),
         settings: &settings,
+        from,
         steps: Vec::new(),
         assigned: BTreeMap::new(),
         placed: Vec::new(),
@@ -76,6 +84,7 @@ pub(super) fn generate_history(seed: u64, shapes: &[Shape], quick: bool, from: R
 struct Generator<'a> {
     random: Random,
     settings: &'a BrokerSettings,
+    from: Release,
     steps: Vec<Step>,
     /// The topics that were created with their replicas, each with its numbers of partitions and of replicas.
     assigned: BTreeMap<String, (u32, usize)>,
@@ -87,6 +96,16 @@ struct Generator<'a> {
 }
 
 impl Generator<'_> {
+    fn pick_config<const N: usize>(
+        &mut self,
+        configs: [(&'static str, &'static str); N],
+    ) -> (&'static str, &'static str) {
+        match self.random.pick(configs) {
+            (MIN_IN_SYNC, "2") if self.from.needs_agent() => (MIN_IN_SYNC, "1"),
+            config => config,
+        }
+    }
+
     fn fill(&mut self, quick: bool) {
         for _ in 0..2 {
             let topic = self.new_name("assigned");
@@ -267,7 +286,7 @@ impl Generator<'_> {
     }
 
     fn create_topic(&mut self) -> Request {
-        let configs = (0..self.random.pick([0, 0, 1, 2])).map(|_| self.random.pick(TOPIC_CONFIGS)).collect();
+        let configs = (0..self.random.pick([0, 0, 1, 2])).map(|_| self.pick_config(TOPIC_CONFIGS)).collect();
         let validate_only = self.random.percent(10);
         if self.random.percent(35) {
             let partitions = self.random.pick([None, None, Some(1), Some(3)]);
@@ -301,7 +320,7 @@ impl Generator<'_> {
     }
 
     fn alter_topic_config(&mut self) -> Request {
-        let (key, value) = self.random.pick(TOPIC_CONFIGS);
+        let (key, value) = self.pick_config(TOPIC_CONFIGS);
         let operation = self.random.pick(["SET", "SET", "SET", "DELETE", "REPLACE", "APPEND", "SUBTRACT"]);
         let name = if self.random.percent(5) { "missing".to_owned() } else { self.any_topic() };
         Request::AlterConfig {
@@ -314,7 +333,7 @@ impl Generator<'_> {
     }
 
     fn alter_broker_config(&mut self) -> Request {
-        let (key, value) = self.random.pick(BROKER_CONFIGS);
+        let (key, value) = self.pick_config(BROKER_CONFIGS);
         let operation = self.random.pick(["SET", "SET", "SET", "DELETE", "REPLACE"]);
         // A controller acts on the value of the broker that it runs in, and each cluster elects another one.
         let is_default =
