@@ -39,6 +39,12 @@ pub(super) fn unsupported_releases(Facts { brokers, controllers, .. }: &Facts) -
 
 pub(super) fn releases_to_follow(Facts { brokers, controllers, .. }: &Facts) -> Vec<Finding> {
     let version = controllers.metadata_version;
+    let way = match &brokers.interim_release {
+        Some(folder) => format!("`migrate` first restarts it with the release in {folder}, so no broker gets the Java agent"),
+        None => "new brokers run with a small Java agent until the end of the migration. docs/old-releases.md has what it changes, \
+                 and the way without it, which takes one more restart"
+            .to_owned(),
+    };
     let finding = |(id, release): (&NodeId, &BrokerRelease)| match release.highest_metadata_version() {
         Some(fits) if fits < version => Some(Finding::new(
             Code::MetadataVersion,
@@ -50,8 +56,7 @@ pub(super) fn releases_to_follow(Facts { brokers, controllers, .. }: &Facts) -> 
             Code::OldRelease,
             *id,
             format!("it runs {release}, from which an unchanged broker in KRaft mode can't replicate"),
-            "with one restart, new brokers run with a small Java agent until the end of the migration. Without the agent it takes two, \
-             the first into Kafka 3.9. `migrate` does either: see docs/old-releases.md",
+            &way,
         )),
         _ => None,
     };

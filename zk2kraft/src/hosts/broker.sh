@@ -124,6 +124,13 @@ start_without_agent() {
     delete_agent
 }
 
+# $1 is its name. The drop-in for the new release overrules it.
+remove_interim_drop_in() {
+    [ -f "$drop_in" ] && [ -f "$(dirname "$drop_in")/$1" ] || return 0
+    rm "$(dirname "$drop_in")/$1"
+    systemctl daemon-reload
+}
+
 # $1 are the encoded lines for the broker's file, which its old release accepts too. $2 and $3 are the name of a drop-in, and its
 # encoded content.
 restart_with_interim_release() {

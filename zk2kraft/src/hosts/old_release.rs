@@ -31,12 +31,16 @@ impl BrokerHost<'_> {
         Some(MachineFault::NoAgent(why))
     }
 
-    /// Has the broker start without the agent from now on, and deletes that. The process that runs is not touched.
+    /// Takes the agent and the interim release out of the broker's service, and deletes the agent. The process that runs is not touched.
     ///
     /// # Errors
     /// The machine can't be reached, or a command fails.
-    pub(crate) async fn remove_agent(&self) -> Result<(), Failure> {
-        let call = shell_command!("start_without_agent {}", encode(self.derive_drop_in(false)));
+    pub(crate) async fn tidy_up_service(&self) -> Result<(), Failure> {
+        let call = shell_command!(
+            "remove_interim_drop_in {}; start_without_agent {}",
+            INTERIM_DROP_IN,
+            encode(self.derive_drop_in(false))
+        );
         self.found.machine.run(&self.script().then(call)).await.map(drop)
     }
 

@@ -58,7 +58,7 @@ impl Migration<'_> {
             self.setup.folder.write_page(REPORT, &self.make_report(&survey, &self.setup.file.cluster).await?)?;
             self.shell.say_with_time(format_args!("wrote {REPORT}"));
         }
-        self.remove_agent().await?;
+        self.tidy_up_brokers().await?;
         for host in &self.hosts {
             host.remove_ours_beside_kafka(&self.setup.paths_for(host.id)).await?;
         }
@@ -66,26 +66,33 @@ impl Migration<'_> {
         Ok(())
     }
 
-    /// With the operator's own commands it is not known what else names the jar, and a broker does not start without a jar that is named.
-    async fn remove_agent(&self) -> Result<(), Failure> {
+    /// Removes what was needed beside old releases. With the operator's own commands it is not known what else names the agent, and a
+    /// broker does not start without a jar that is named.
+    async fn tidy_up_brokers(&self) -> Result<(), Failure> {
         let file = &self.setup.file;
-        let Some(folder) = &file.brokers.agent else { return Ok(()) };
-        if file.commands.start_broker.is_some() {
-            self.shell.say_with_time(format_args!(
-                "brokers no longer need the agent: take it out of whatever starts them, then delete {folder} on their machines"
-            ));
-            return Ok(());
-        }
-        let remove = async |id: &i32| {
-            let removed = async { BrokerHost::read(file, NodeId(*id)).await?.remove_agent().await };
-            removed.await.map_err(|failure| {
-                failure.while_doing(format!("the agent was not removed from broker {id}")).next(format!(
+        let done = match (&file.brokers.agent, &file.brokers.interim_release, &file.commands.start_broker) {
+            (Some(_), _, None) => "removed the agent: each broker starts without it the next time",
+            (None, Some(_), None) => {
+                "no broker's service names Kafka 3.9 any longer; its file from before that is FILE.before-upgrade"
+            }
+            (Some(folder), _, Some(_)) => {
+                self.shell.say_with_time(format_args!(
+                    "brokers no longer need the agent: take it out of whatever starts them, then delete {folder} on their machines"
+                ));
+                return Ok(());
+            }
+            (None, _, Some(_)) | (None, None, None) => return Ok(()),
+        };
+        let tidy_up = async |id: &i32| {
+            let tidied = async { BrokerHost::read(file, NodeId(*id)).await?.tidy_up_service().await };
+            tidied.await.map_err(|failure| {
+                failure.while_doing(format!("the service of broker {id} was not tidied up")).next(format!(
                     "if that broker has left for good, delete its line under [brokers.hosts] in {FILE_NAME}"
                 ))
             })
         };
-        stream::iter(file.brokers.hosts.keys().map(remove)).buffered(AT_ONCE).try_collect::<()>().await?;
-        self.shell.say_with_time("removed the agent: each broker starts without it the next time");
+        stream::iter(file.brokers.hosts.keys().map(tidy_up)).buffered(AT_ONCE).try_collect::<()>().await?;
+        self.shell.say_with_time(done);
         Ok(())
     }
 

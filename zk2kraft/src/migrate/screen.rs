@@ -35,6 +35,9 @@ pub(super) fn lines(file: &MigrationFile, survey: &Survey, roll: Option<&RollRep
             Stage::Controllers if survey.is_any_given() => String::new(),
             Stage::Controllers => describe_machines(survey),
             Stage::Takeover if status.is_some_and(|it| it.taking_over) => "under way".to_owned(),
+            Stage::Takeover if mark != "done" && file.brokers.interim_release.is_some() => {
+                "asks first; begins by restarting older brokers with Kafka 3.9, which is not undone".to_owned()
+            }
             Stage::Takeover if mark != "done" => "asks first".to_owned(),
             Stage::Brokers => status.filter(|_| now >= Some(Stage::Brokers)).map(draw_bar).unwrap_or_default(),
             Stage::Finalize if mark != "done" => "asks first; can't be undone".to_owned(),

@@ -13,7 +13,7 @@ use crate::hosts::BrokerHost;
 use crate::machine::AT_ONCE;
 use crate::preflight::CheckArgs;
 use crate::roll::{RollOrder, Waits, too_few_replicas};
-use crate::wording::counted;
+use crate::wording::{counted, format_duration};
 
 /// While one of these is found, a restart could take a partition offline.
 const UNSETTLED: [Code; 4] =
@@ -77,17 +77,19 @@ impl Migration<'_> {
             return Err(too_few_replicas("no broker was restarted, because some can't be spared", held_back));
         }
         let plan = format!(
-            "{} will be restarted with the release in {release}, one by one, and stay on ZooKeeper. `rollback` does not undo this.",
+            "{} will be restarted with the release in {release}, one at a time, still on ZooKeeper. `rollback` does not undo this.",
             counted(old.len(), "broker")
         );
-        self.ask(&[plan], "Type yes to restart them:", "no broker was restarted").await?;
+        self.ask(&[plan], "Type yes to begin:", "no broker was restarted").await?;
         while let Some(id) = list_old_brokers(&facts).first().copied() {
-            let host = BrokerHost::read(file, id).await?;
+            let (host, began) = (BrokerHost::read(file, id).await?, Instant::now());
             let (old, protocol) = (facts.brokers.releases[&id], facts.brokers.protocols[&id]);
             self.shell.say_with_time(format_args!("broker {id} is being restarted with Kafka 3.9"));
             host.restart_with_interim_release(release, &host.config().list_lines_for_upgrade(old, protocol)).await?;
             restarted.push(id);
             facts = self.wait_until_calm(&cluster, &hosts, &restarted, order).await?;
+            let (time, left) = (format_duration(began.elapsed()), list_old_brokers(&facts).len());
+            self.shell.say_with_time(format_args!("broker {id} is back after {time}; {left} to go"));
         }
         self.shell.say_with_time("no broker runs a release before 3.5 any longer");
         self.check().await

@@ -173,7 +173,7 @@ impl Migration<'_> {
         let of = |need| brokers.iter().filter(move |(it, _)| *it == need).map(|(_, broker)| broker);
         let ids: Vec<i32> = of(Return::Start).chain(of(Return::Restart)).map(|it| it.id.0).collect();
         let plan = [format!(
-            "{} will be restarted as before the migration, one by one. Then a broker is the controller again, and zk2kraft is removed.",
+            "{} will be restarted with the file and the release of the takeover, one at a time. Then a broker is the controller again, and zk2kraft is removed.",
             counted(ids.len(), "broker")
         )];
         if order.dry_run {

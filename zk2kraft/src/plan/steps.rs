@@ -10,7 +10,7 @@ pub(crate) const HALF_WAY: &str = "You can stop after any broker and go on days 
                                    controllers keep running.";
 /// The figures are from docs/kafka-4.md.
 pub(crate) const ADMIN_CLIENTS: &str = "Until the last broker is restarted, librdkafka and sarama may fail with NOT_CONTROLLER to create or delete topics, \
-                                        or to add partitions: in our tests up to 3 times in 100, and 21 times with a new client each time. It is worse at a listener for mTLS. See docs/kafka-4.md.";
+                                        or to add partitions: in our tests that hit up to 3 of 100 changes, or 21 if each came from a new client. It is worse at a listener for mTLS. See docs/kafka-4.md.";
 pub(crate) const WORST_CASE: &str = "If most of the controllers fail, brokers keep serving clients, but no partition \
                                      gets a new leader and topics can't be changed until the controllers are back.";
 pub(crate) const ROLLBACK: &str = "`zk2kraft rollback`, and a broker is the controller again within seconds";

@@ -11,8 +11,8 @@ use controller::failure::{CHECK_CREDENTIALS, Failure};
 use controller::{ClusterSummary, check_topic_config, gather_start_facts, look_first};
 use fencing::QuorumIdentity;
 use futures::future::join_all;
-use kafka_config::BrokerRelease;
 use kafka_config::kraft_mode::{PROTOCOL_MAP, needed_at_start};
+use kafka_config::{BrokerRelease, ProtocolVersion};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::{NodeId, Position, TimestampMs};
@@ -172,6 +172,8 @@ async fn ask_for_settings(
 async fn import_metadata(zookeeper: &ZooKeeper, cluster_id: &str, facts: &mut Facts) -> Result<(), Failure> {
     let quorum = QuorumIdentity { cluster_id: cluster_id.to_owned(), log_id: String::new() };
     let options = ZkStoreOptions {
+        // Such a cluster has no ids yet, and is refused for its protocol or its release. The other findings are still worth knowing.
+        derives_topic_ids: facts.brokers.protocols.values().any(|it| *it < ProtocolVersion::OLDEST_SUPPORTED),
         metadata_version: facts.controllers.metadata_version,
         check_topic_config,
         delete_topics: zookeeper.settings.delete_topics,

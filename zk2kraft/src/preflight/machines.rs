@@ -65,6 +65,7 @@ pub(super) async fn add_machines(setup: &Setup, security: &ChannelSecurity, fact
         tokio::join!(join_all(hosts.iter().zip(&listeners).map(inspect)), brokers.collect::<Vec<_>>());
     join_all(listening().map(ControllerHost::stop_listening)).await.into_iter().collect::<Result<(), _>>()?;
 
+    facts.brokers.interim_release.clone_from(&setup.file.brokers.interim_release);
     let mut logs = Vec::new();
     for (machine, found) in brokers {
         machines.push(machine);

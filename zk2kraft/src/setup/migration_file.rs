@@ -351,9 +351,10 @@ impl MigrationFile {
         let line = |comment: &str, key: &str, value: &Option<String>| {
             value.as_ref().map(|it| format!("{comment}{key} = {}\n", quoted(it))).unwrap_or_default()
         };
-        let about_agent = "# Beside Kafka 2.8 to 3.4 they need a Java agent, which is built here and removed at the end: see docs/old-releases.md.\n";
-        let for_old_releases =
-            line(about_agent, "agent", &brokers.agent) + &line("", "interim_release", &brokers.interim_release);
+        let about_agent = "# Beside Kafka 2.8 to 3.4 they need either `agent`, the folder for a Java agent that is removed at the end, or\n\
+                           # `interim_release`, the folder of Kafka 3.9 for one more restart: see docs/old-releases.md.\n";
+        let for_old_releases = line(about_agent, "agent", &brokers.agent)
+            + &line(about_agent, "interim_release", &brokers.interim_release);
         let settings: String =
             self.settings().map(|(key, value)| format!("{} = {}\n", quoted(key), quoted(&value))).collect();
         format!(

@@ -15,7 +15,7 @@ use metadata_core::record::VersionedRecord;
 use metadata_core::store::MetadataStore as _;
 use store_kraft::log::{MetaProperties, Occupancy, occupancy};
 use store_zk::client::config::PasswordEncoderSettings;
-use store_zk::import::{ImportError, derived_topic_id};
+use store_zk::import::{ImportError, Remedy, derived_topic_id};
 use store_zk::{ZkStore, ZkStoreOptions};
 
 use super::Args;
@@ -65,8 +65,12 @@ pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Fai
             match std::error::Error::source(&error).and_then(|source| source.downcast_ref::<ImportError>()) {
                 Some(ImportError { problems, problem_count, .. }) => {
                     reasons.extend(problems.iter().map(|problem| Printable(problem).to_string()));
+                    let lacks_ids = problems.iter().any(|it| it.remedy == Remedy::RestoreTopicId);
                     let unlisted = problem_count - problems.len() as u64;
                     reasons.extend((unlisted > 0).then(|| format!("and {unlisted} more")));
+                    reasons.extend(lacks_ids.then(|| {
+                        "before Kafka 2.8 topics have no ids: for such a cluster add --make-topic-ids".to_owned()
+                    }));
                 }
                 None => reasons.push(error.to_string()),
             }
