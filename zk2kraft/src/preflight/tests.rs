@@ -225,7 +225,8 @@ async fn a_message_format_without_leader_epochs_holds_restarts_back_while_a_brok
     cluster.server.foreign(vec![ZkOp::set_data("/config/topics/audit-log", config.to_vec(), None)]).unwrap();
     let mut facts = cluster.facts(None).await;
     for (protocol, is_refused) in [((2, 8), true), ((3, 0), false)] {
-        facts.brokers.protocols = [(NodeId(0), kafka_config::ProtocolVersion(protocol.0, protocol.1))].into();
+        let version = kafka_config::ProtocolVersion(protocol.0, protocol.1);
+        facts.brokers.protocols = facts.brokers.running.iter().map(|id| (*id, version)).collect();
         let found = checks::check(checks::Stage::Restart, &facts);
         assert_eq!(codes(&found).contains(&Code::MessageFormat), is_refused, "{protocol:?}");
     }

@@ -161,8 +161,8 @@ mod on_files {
             let old = BrokerConfig::parse(&format!("log.dirs={dirs}")).unwrap();
             let failure = prepare(NodeId(1), &old, &before, Checks { log_dirs, ..Checks::default() }).await.err();
             assert_eq!(
-                failure.map(|it| it.what().contains("several log directories")),
-                is_refused.then_some(true),
+                failure.is_some_and(|it| it.what().contains("several log directories")),
+                is_refused,
                 "{dirs} {log_dirs:?}"
             );
         }
