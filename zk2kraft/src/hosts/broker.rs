@@ -530,6 +530,19 @@ mod on_files {
     }
 
     #[tokio::test]
+    async fn the_drop_in_for_kafka_3_9_is_only_removed_once_another_overrules_it() {
+        for is_overruled in [false, true] {
+            let folder = tempfile::tempdir().unwrap();
+            let [interim, last] = ["zy", "zz"].map(|name| folder.path().join(name));
+            [&interim].into_iter().chain(is_overruled.then_some(&last)).for_each(|it| fs::write(it, "").unwrap());
+            let call = shell_command!("systemctl() {{ true; }}; remove_interim_drop_in zy");
+            let script = Script::new(FUNCTIONS).with("drop_in", &last).then(call);
+            Machine::new("env", "b1").unwrap().run(&script).await.unwrap();
+            assert_eq!((interim.exists(), last.exists()), (!is_overruled, is_overruled));
+        }
+    }
+
+    #[tokio::test]
     async fn a_way_back_leaves_the_same_meta_properties_on_every_disk() {
         let folder = tempfile::tempdir().unwrap();
         let disks = ["a", "b"].map(|name| folder.path().join(name));
