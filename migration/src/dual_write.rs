@@ -5,7 +5,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "an idle claim is confirmed at intervals")]
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -34,6 +34,9 @@ pub const RECORDS_PER_BATCH: usize = 500;
 /// How often the claim is confirmed while there is nothing to write: a deposed controller must not believe that it is
 /// the active one until the next change.
 const CONFIRM_EVERY: Duration = Duration::from_secs(5);
+
+/// How long dual-write waits for brokers to delete a topic that one of them has created again.
+const DELETED_WITHIN: Duration = Duration::from_millis(250);
 
 /// The progress of dual-write.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -186,6 +189,8 @@ pub(crate) struct DualWriter {
     kept: Acknowledged,
     first_configs: Option<FirstConfigs>,
     deleted_topics: DeletedTopics,
+    /// Topics that brokers have created, and that stay out of the log while a deleted one of that name may still be served.
+    postponed_topics: BTreeSet<String>,
 }
 
 struct InFlight {
@@ -223,6 +228,7 @@ impl DualWriter {
             kept,
             first_configs: None,
             deleted_topics: DeletedTopics::default(),
+            postponed_topics: BTreeSet::new(),
         }
     }
 
@@ -268,6 +274,11 @@ impl DualWriter {
         }
         if let Ok(turn) = turns.try_recv() {
             self.let_change(turn).await?;
+            return Ok(ControlFlow::Continue(()));
+        }
+        let is_free = |name: &String| !self.deleted_topics.is_being_deleted(name, &self.before);
+        if self.postponed_topics.extract_if(.., is_free).count() > 0 {
+            self.take_over(true).await?;
             return Ok(ControlFlow::Continue(()));
         }
         let has_new_topics = self.first_configs.as_ref().is_some_and(FirstConfigs::has_unchecked);
@@ -475,7 +486,8 @@ impl DualWriter {
     }
 
     /// Appends what ZooKeeper has and the log lacks. Returns whether there was anything.
-    async fn append_settings(&mut self, lacking: Vec<VersionedRecord>) -> Result<bool> {
+    async fn append_settings(&mut self, mut lacking: Vec<VersionedRecord>) -> Result<bool> {
+        self.postpone_namesakes(&mut lacking).await;
         let mut appended = false;
         for records in shared::appends(lacking) {
             let fitting = |image: &MetadataImage| {
@@ -486,6 +498,19 @@ impl DualWriter {
             appended |= append_at_the_end(&*self.log, self.epoch, fitting).await?.is_some();
         }
         Ok(appended)
+    }
+
+    /// Takes the new topics out of `lacking` whose names are still taken by deleted ones.
+    async fn postpone_namesakes(&mut self, lacking: &mut Vec<VersionedRecord>) {
+        let mut names = shared::topic_names(lacking);
+        names.retain(|name| !self.postponed_topics.contains(*name));
+        // It is usually a matter of milliseconds, and only a look at everything finds a postponed topic again.
+        _ = tokio::time::timeout(DELETED_WITHIN, self.deleted_topics.wait_until_deleted(&names, &self.before)).await;
+        let names = shared::topic_names(lacking).into_iter();
+        let taken: BTreeSet<_> =
+            names.filter(|it| self.deleted_topics.is_being_deleted(it, &self.before)).map(str::to_owned).collect();
+        shared::leave_out_topics(lacking, &taken);
+        self.postponed_topics.extend(taken);
     }
 
     /// Changes settings in ZooKeeper, and then in the log. Returns `None` if the change must be decided again.

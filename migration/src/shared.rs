@@ -5,6 +5,7 @@
 //! | no other change of the same setting: only the dual writer writes settings | is appended |
 //! | there is a topic of that name | a new topic is left out: no broker has its replicas yet, and the log's topic replaces it |
 //! | the topic was deleted | its configs are left out |
+//! | a broker may still serve a deleted topic of that name | a new topic waits: see [`DeletedTopics`](crate::propagate::DeletedTopics) |
 
 use std::collections::BTreeSet;
 
@@ -39,6 +40,32 @@ pub(crate) fn topic_ids(records: &[VersionedRecord]) -> BTreeSet<TopicId> {
         _ => None,
     });
     ids.collect()
+}
+
+/// Their names.
+pub(crate) fn topic_names(records: &[VersionedRecord]) -> Vec<&str> {
+    let names = records.iter().filter_map(|record| match &record.record {
+        MetadataRecord::Topic(topic) => Some(topic.name.as_str()),
+        _ => None,
+    });
+    names.collect()
+}
+
+/// Removes the new topics with these names, with their partitions and configs.
+pub(crate) fn leave_out_topics(records: &mut Vec<VersionedRecord>, names: &BTreeSet<String>) {
+    let mut ids = BTreeSet::new();
+    records.retain(|record| match &record.record {
+        MetadataRecord::Topic(topic) if names.contains(&topic.name) => {
+            ids.insert(topic.topic_id);
+            false
+        }
+        MetadataRecord::Partition(partition) => !ids.contains(&partition.topic_id),
+        MetadataRecord::Config(config) => {
+            ConfigResourceType::from_code(config.resource_type) != ConfigResourceType::Topic
+                || !names.contains(&config.resource_name)
+        }
+        _ => true,
+    });
 }
 
 /// Whether a record only concerns the registered brokers, or the leader and ISR of a partition. Others never write such
@@ -189,6 +216,14 @@ mod tests {
         }
         delta.replay(&topic(1, "old").record).expect("a topic");
         delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(9) }, TimestampMs(0))
+    }
+
+    #[test]
+    fn a_topic_is_left_out_with_all_that_is_its_own() {
+        let made = |id, name| [topic(id, name), config(name, "7"), partition(id, 0, &[0], 0, &[0])];
+        let mut records = [made(2, "a"), made(3, "b")].concat();
+        leave_out_topics(&mut records, &["a".to_owned()].into());
+        assert_eq!((topic_names(&records), &records[..]), (vec!["b"], &made(3, "b")[..]));
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //!
 //! | without this | so |
 //! | --- | --- |
-//! | that broker acknowledges the new topic's messages, and deletes them with the old topic | clients can't create the topic until every live replica in ZooKeeper mode has deleted it, as under Kafka's controller in ZooKeeper mode |
+//! | that broker acknowledges the new topic's messages, and deletes them with the old topic | the new topic does not enter the log until every live replica in ZooKeeper mode has deleted it, as under Kafka's controller in ZooKeeper mode |
 //! | a follower copies messages from one of the two topics into the other, because both have leader epoch 0 | the new topic begins above the leader epochs of the old one |
 
 use std::collections::{BTreeMap, BTreeSet};

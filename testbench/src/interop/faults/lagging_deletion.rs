@@ -2,15 +2,20 @@
 //!
 //! That broker would acknowledge the new topic's messages in the old topic's log, and its followers would copy the old messages.
 
+use std::time::Duration;
+
 use controller::failure::Failure;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 use store_zk::znode::path;
 
-use crate::harness::{Cluster, Run, Setup, accepted, topic_name, until};
+use crate::harness::{Cluster, Run, Setup, accepted, eventually, topic_name, until};
 
 /// A client creates the first again, and a broker the second.
 const TOPICS: [&str; 2] = ["orders", "clicks"];
+
+/// Much longer than a broker's topic takes to reach clients otherwise.
+const WATCHED_FOR: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
@@ -34,14 +39,20 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         let answer = response.topics.iter().try_for_each(|it| accepted(it.error_code));
         run.check(&format!("the creation of {name} gets {expected:?}"), answer == expected, format_args!("{answer:?}"));
     }
-    until("a broker has created the other one", async || {
-        cluster.client.ask_for_topic(1, TOPICS[1]).await.is_ok()
-            && cluster.client.partition(1, TOPICS[1], 0).await.is_ok()
+    until("a broker has written the other one into ZooKeeper", async || {
+        cluster.client.ask_for_topic(1, TOPICS[1]).await.is_ok() && cluster.zookeeper.has(&path::topic(TOPICS[1])).await
     })
     .await?;
+    let is_served = async || cluster.client.partition(1, TOPICS[1], 0).await.is_ok();
+    let is_early = eventually(WATCHED_FOR, is_served).await;
+    run.check("clients don't get that one yet", !is_early, if is_early { "they do" } else { "they don't" });
 
     run.step("the leader goes on");
     cluster.brokers[0].signal("CONT")?;
+    until("clients get the topic that the broker has created", async || {
+        cluster.client.partition(1, TOPICS[1], 0).await.is_ok()
+    })
+    .await?;
     cluster.fill_topic(TOPICS[0], &[&[0, 1]], 100).await?;
     for topic in TOPICS {
         let state = cluster.zookeeper.get(&format!("{}/partitions/0/state", path::topic(topic))).await?;
