@@ -67,6 +67,10 @@ pub(super) fn generate_history(seed: u64, shapes: &[Shape], quick: bool, from: R
     if from.needs_agent() {
         settings.lines.remove(MIN_IN_SYNC);
     }
+    if from == Release::V2_8 {
+        // It does not know the formats in the files of later releases.
+        settings.lines.remove("log.message.format.version");
+    }
     let mut generator = Generator {
         random: Random::of(seed, "steps", 0),
         settings: &settings,
