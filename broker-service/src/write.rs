@@ -172,6 +172,32 @@ impl MetadataWriter {
         drop(migration.watch().wait_for(is_checked).await);
     }
 
+    /// Returns once the leader of `epoch` knows which topics earlier leaders have deleted, if a write of this class may create one.
+    async fn wait_for_deleted_topics(&self, class: WriteClass, epoch: KRaftLeaderEpoch) {
+        let migrates = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
+        if let Some((migration, _)) =
+            self.migration.as_ref().filter(|_| migrates && class == WriteClass::Administrative)
+        {
+            migration.deleted_topics().wait_for_history(epoch).await;
+        }
+    }
+
+    /// Applies the rules of [`DeletedTopics`](migration::propagate::DeletedTopics) to a decision, whoever has made it.
+    fn keep_apart_from_deleted_topics<A>(
+        &self,
+        mut decided: Decided<A>,
+        image: &MetadataImage,
+    ) -> Result<Decided<A>, KafkaError> {
+        let Some((migration, _)) = &self.migration else { return Ok(decided) };
+        let deleted = migration.deleted_topics();
+        let is_too_early = |record: &MetadataRecord| matches!(record, MetadataRecord::Topic(it) if deleted.is_being_deleted(&it.name, image));
+        if decided.records.iter().any(is_too_early) {
+            return Err(KafkaError::TopicAlreadyExists);
+        }
+        deleted.raise_leader_epochs(&mut decided.records, image);
+        Ok(decided)
+    }
+
     /// Decides on the newest image, writes the result, and returns once it is committed. `decide` may be called again,
     /// if another writer was faster.
     ///
@@ -179,7 +205,8 @@ impl MetadataWriter {
     /// The errors of `decide`. NOT_CONTROLLER: this controller is not the leader, or no longer is, or may not write any
     /// more; in the second case the change may have been written, and the client should ask the next leader. From the
     /// gate: REQUEST_TIMED_OUT, or NOT_CONTROLLER before the copy. UNKNOWN_SERVER_ERROR: the log refuses the records;
-    /// if they need several appends, the first ones may be in the log.
+    /// if they need several appends, the first ones may be in the log. TOPIC_ALREADY_EXISTS: the records create a topic while a
+    /// broker in ZooKeeper mode may still serve a deleted one of that name.
     pub async fn write<A>(
         &self,
         class: WriteClass,
@@ -226,11 +253,16 @@ impl MetadataWriter {
         wait_max: Duration,
         decide: impl Fn(&MetadataImage) -> Result<Decided<A>, KafkaError>,
     ) -> Result<Written<A>, NotWritten> {
-        let decide = |image: &MetadataImage| decide(image).map_err(NotWritten::Undecided);
+        let decide = |image: &MetadataImage| {
+            decide(image).and_then(|it| self.keep_apart_from_deleted_topics(it, image)).map_err(NotWritten::Undecided)
+        };
         let led = self.leadership().await?;
         tokio::select! {
             biased;
-            () = self.wait_for_authority(led.epoch) => {}
+            () = async {
+                self.wait_for_authority(led.epoch).await;
+                self.wait_for_deleted_topics(class, led.epoch).await;
+            } => {}
             () = self.deposed(led) => return Err(NotWritten::NotLeading),
         }
         let shares_settings = self.shares_settings().filter(|_| class == WriteClass::Settings);

@@ -486,12 +486,12 @@ impl DualWriter {
     }
 
     /// Appends what ZooKeeper has and the log lacks. Returns whether there was anything.
-    async fn append_settings(&mut self, mut lacking: Vec<VersionedRecord>) -> Result<bool> {
-        self.postpone_namesakes(&mut lacking).await;
+    async fn append_settings(&mut self, lacking: Vec<VersionedRecord>) -> Result<bool> {
+        self.postpone_namesakes(shared::topic_names(&lacking)).await;
         let mut appended = false;
         for records in shared::appends(lacking) {
             let fitting = |image: &MetadataImage| {
-                let mut fitting = shared::fitting(&records, image);
+                let mut fitting = shared::fitting(&records, image, &self.postponed_topics);
                 self.deleted_topics.raise_leader_epochs(fitting.iter_mut().map(|it| &mut it.record), image);
                 fitting
             };
@@ -500,17 +500,13 @@ impl DualWriter {
         Ok(appended)
     }
 
-    /// Takes the new topics out of `lacking` whose names are still taken by deleted ones.
-    async fn postpone_namesakes(&mut self, lacking: &mut Vec<VersionedRecord>) {
-        let mut names = shared::topic_names(lacking);
-        names.retain(|name| !self.postponed_topics.contains(*name));
+    /// Postpones those of these new topics whose names are still taken by deleted ones.
+    async fn postpone_namesakes(&mut self, names: Vec<&str>) {
+        let unseen: Vec<_> = names.iter().copied().filter(|name| !self.postponed_topics.remove(*name)).collect();
         // It is usually a matter of milliseconds, and only a look at everything finds a postponed topic again.
-        _ = tokio::time::timeout(DELETED_WITHIN, self.deleted_topics.wait_until_deleted(&names, &self.before)).await;
-        let names = shared::topic_names(lacking).into_iter();
-        let taken: BTreeSet<_> =
-            names.filter(|it| self.deleted_topics.is_being_deleted(it, &self.before)).map(str::to_owned).collect();
-        shared::leave_out_topics(lacking, &taken);
-        self.postponed_topics.extend(taken);
+        _ = tokio::time::timeout(DELETED_WITHIN, self.deleted_topics.wait_until_deleted(&unseen, &self.before)).await;
+        let taken = names.into_iter().filter(|name| self.deleted_topics.is_being_deleted(name, &self.before));
+        self.postponed_topics.extend(taken.map(str::to_owned));
     }
 
     /// Changes settings in ZooKeeper, and then in the log. Returns `None` if the change must be decided again.
@@ -540,7 +536,7 @@ impl DualWriter {
         for records in appends {
             // The log may refuse some of them only because their topic was deleted in the meantime.
             let all_or_nothing = |image: &MetadataImage| {
-                let fitting = shared::fitting(&records, image);
+                let fitting = shared::fitting(&records, image, &self.postponed_topics);
                 if fitting.len() == records.len() { fitting } else { Vec::new() }
             };
             end = append_at_the_end(&*self.log, self.epoch, all_or_nothing).await?;

@@ -42,30 +42,13 @@ pub(crate) fn topic_ids(records: &[VersionedRecord]) -> BTreeSet<TopicId> {
     ids.collect()
 }
 
-/// Their names.
+/// The names of the topics that these records create.
 pub(crate) fn topic_names(records: &[VersionedRecord]) -> Vec<&str> {
     let names = records.iter().filter_map(|record| match &record.record {
         MetadataRecord::Topic(topic) => Some(topic.name.as_str()),
         _ => None,
     });
     names.collect()
-}
-
-/// Removes the new topics with these names, with their partitions and configs.
-pub(crate) fn leave_out_topics(records: &mut Vec<VersionedRecord>, names: &BTreeSet<String>) {
-    let mut ids = BTreeSet::new();
-    records.retain(|record| match &record.record {
-        MetadataRecord::Topic(topic) if names.contains(&topic.name) => {
-            ids.insert(topic.topic_id);
-            false
-        }
-        MetadataRecord::Partition(partition) => !ids.contains(&partition.topic_id),
-        MetadataRecord::Config(config) => {
-            ConfigResourceType::from_code(config.resource_type) != ConfigResourceType::Topic
-                || !names.contains(&config.resource_name)
-        }
-        _ => true,
-    });
 }
 
 /// Whether a record only concerns the registered brokers, or the leader and ISR of a partition. Others never write such
@@ -96,11 +79,15 @@ pub(crate) fn removes_what_was_made(records: &[VersionedRecord], before: &[Versi
     }
 }
 
-/// The part of `written` that can be appended to a log that is at `image`.
-pub(crate) fn fitting(written: &[VersionedRecord], image: &MetadataImage) -> Vec<VersionedRecord> {
+/// The part of `written` that can be appended to a log that is at `image`, without the `postponed` topics.
+pub(crate) fn fitting(
+    written: &[VersionedRecord],
+    image: &MetadataImage,
+    postponed: &BTreeSet<String>,
+) -> Vec<VersionedRecord> {
     let mut delta = MetadataDelta::new(image);
     let mut fitting = Vec::new();
-    let is_known = |topic: &TopicRecord| image.topics().id(&topic.name).is_some();
+    let is_known = |topic: &TopicRecord| image.topics().id(&topic.name).is_some() || postponed.contains(&topic.name);
     let topics = |known: bool| {
         let topics = written.iter().filter_map(|record| match &record.record {
             MetadataRecord::Topic(topic) if is_known(topic) == known => Some(topic),
@@ -219,11 +206,11 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_is_left_out_with_all_that_is_its_own() {
+    fn a_postponed_topic_is_left_out_with_all_that_is_its_own() {
         let made = |id, name| [topic(id, name), config(name, "7"), partition(id, 0, &[0], 0, &[0])];
-        let mut records = [made(2, "a"), made(3, "b")].concat();
-        leave_out_topics(&mut records, &["a".to_owned()].into());
-        assert_eq!((topic_names(&records), &records[..]), (vec!["b"], &made(3, "b")[..]));
+        let records = [made(2, "a"), made(3, "b")].concat();
+        assert_eq!(topic_names(&records), ["a", "b"]);
+        assert_eq!(fitting(&records, &image(), &["a".to_owned()].into()), made(3, "b"));
     }
 
     #[test]
@@ -243,7 +230,7 @@ mod tests {
             ("the removal of what is gone", &[removal], none),
         ];
         for (what, written, expected) in cases {
-            assert_eq!(fitting(written, &image()), expected, "{what}");
+            assert_eq!(fitting(written, &image(), &BTreeSet::new()), expected, "{what}");
         }
     }
 
@@ -296,7 +283,7 @@ mod tests {
         let partitions = (0..).zip(assigned).map(|(number, it)| partition(2, number, &it, it[0], &it));
         let written: Vec<_> = [topic(2, "new")].into_iter().chain(partitions).collect();
         let mut leaders = Vec::new();
-        for record in fitting(&written, &image) {
+        for record in fitting(&written, &image, &BTreeSet::new()) {
             let MetadataRecord::Partition(it) = record.record else { continue };
             assert_ne!(it.replicas[0].0 / 2, it.replicas[1].0 / 2, "{it:?}");
             leaders.push(it.leader.0);
@@ -322,7 +309,7 @@ mod tests {
             partition(2, 1, &[0, 1, 2], 1, &[1, 2]),
             partition(2, 2, &[1, 2, 0], 1, &[1, 2]),
         ];
-        assert_eq!(fitting(&[topic(2, "new"), made(0), made(1), made(2)], &image), expected);
+        assert_eq!(fitting(&[topic(2, "new"), made(0), made(1), made(2)], &image, &BTreeSet::new()), expected);
     }
 
     #[test]
@@ -339,7 +326,7 @@ mod tests {
             (partition(2, 0, &[1, 3000, 0], 1, &[1, 3000, 0]), partition(2, 0, &[0, 1, 2], 0, &[0, 1])),
         ];
         for (made, expected) in cases {
-            let fitting = fitting(&[topic(2, "new"), made.clone()], &image());
+            let fitting = fitting(&[topic(2, "new"), made.clone()], &image(), &BTreeSet::new());
             assert_eq!(fitting, [topic(2, "new"), expected], "{made:?}");
         }
     }
@@ -348,7 +335,8 @@ mod tests {
     fn a_password_that_a_broker_has_removed_reaches_the_log_in_a_transaction() {
         let removal = metadata_core::record::RemoveUserScramCredentialRecord::default();
         let appends = appends(vec![VersionedRecord::new(removal, 0)]);
-        let names: Vec<_> = fitting(&appends[0], &MetadataImage::empty()).iter().map(|it| it.record.name()).collect();
+        let names: Vec<_> =
+            fitting(&appends[0], &MetadataImage::empty(), &BTreeSet::new()).iter().map(|it| it.record.name()).collect();
         assert_eq!(
             names,
             ["BEGIN_TRANSACTION_RECORD", "REMOVE_USER_SCRAM_CREDENTIAL_RECORD", "END_TRANSACTION_RECORD"]

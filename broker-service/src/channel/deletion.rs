@@ -43,7 +43,7 @@ pub(super) async fn delete(from: NodeId, link: &mut Link, request: &StopReplicaR
         link.opened_logs.forget(&question);
         if answer.error_code != 0 {
             // The error concerns the whole request, and StopReplica would get the same one.
-            return Ok(vec![answer.error_code]);
+            return check_is_current(answer.error_code).map(|()| vec![answer.error_code]);
         }
         let codes = answer.topics.iter().flat_map(|it| &it.partition_errors).map(|it| it.error_code);
         failures.extend(codes.filter(|code| *code == KafkaError::KafkaStorageError.code()));
@@ -65,10 +65,22 @@ pub(super) async fn delete(from: NodeId, link: &mut Link, request: &StopReplicaR
     let request = StopReplicaRequest { stamp: request.stamp, topics: confirmed };
     let version = link.control_versions(own).await?.stop_replica;
     let answer = link.ask(&stop_replica(&request), version, own).await?;
+    check_is_current(answer.error_code)?;
     Ok(std::iter::once(answer.error_code)
         .chain(answer.partition_errors.iter().map(|it| it.error_code))
         .chain(failures)
         .collect())
+}
+
+/// A broker that refuses a deletion for an outdated epoch may go on leading the topic, for example after it has renewed its session. So
+/// that does not count as an answer, which would free the topic's name. The deletion stays in the queue until a new one replaces it.
+fn check_is_current(code: i16) -> Result<(), Trouble> {
+    match KafkaError::of_code(code) {
+        Some(error @ (KafkaError::StaleBrokerEpoch | KafkaError::StaleControllerEpoch)) => {
+            Err(Trouble::Passing(format!("it refuses to delete replicas, with {error}")))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The first topic of each name, and the rest: a request can contain a name only once, but a topic may have been

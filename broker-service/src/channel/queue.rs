@@ -79,13 +79,11 @@ impl Queue {
 
     /// Takes what the broker's answer says about its disks.
     pub(super) fn note_offline_replicas(&self, request: &LeaderAndIsrRequest, answer: &LeaderAndIsrResponse) {
-        let mut inner = self.inner();
-        inner.delivery.offline.follow(request, answer);
-        // The next controller must ask again, in case this one fails before the log has these replicas as lost.
-        inner.has_refused |= !inner.delivery.offline.partitions.is_empty();
+        self.inner().delivery.offline.follow(request, answer);
     }
 
-    /// The broker could not reach some replica, so a deletion may have to be sent again when it is back with that disk.
+    /// The broker could not reach some replica. So the next controller must ask again, in case this one fails before the log has the
+    /// replica as lost; and a deletion may have to be sent again when the broker is back with that disk.
     pub(super) fn note_storage_error(&self) {
         self.inner().has_refused = true;
     }

@@ -535,6 +535,28 @@ async fn a_replica_is_deleted_only_if_the_broker_says_that_it_is_of_the_very_top
     assert_eq!(disks.names(), ["orders-0", "stays-0"]);
 }
 
+#[tokio::test]
+async fn a_deletion_that_is_refused_for_an_outdated_epoch_is_not_answered() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let channel = TcpBrokerChannel::new(ChannelSecurity::default());
+    channel.open(&receiver(listener.local_addr().unwrap().port()), Some(Offset(1))).await.unwrap();
+    let BrokerRequest::UpdateMetadata(Planned { stamp, .. }) = request(1) else { panic!("it is one") };
+    let partitions = vec![StopReplicaPartition { partition: PartitionId(0), leader_epoch: None }];
+    let topics = vec![TopicStates { name: "orders".into(), id: id(1), partitions }];
+    let stop = BrokerRequest::StopReplica(propagate::StopReplicaRequest { stamp, topics });
+    channel.send(NodeId(1), vec![stop], Offset(2)).await.unwrap();
+    let (mut stream, _) = listener.accept().await.unwrap();
+    let (header, _) = read_request(&mut stream).await.unwrap();
+    let refusal = LeaderAndIsrResponse::default().with_error_code(crate::error::KafkaError::StaleBrokerEpoch.code());
+    respond(&mut stream, header.correlation_id, &refusal, 7).await;
+    let mut troubles = channel.troubles();
+    tokio::select! {
+        troubles = troubles.wait_for(|it| !it.is_empty()) => assert!(troubles.unwrap()[&NodeId(1)].contains("refuses to delete")),
+        () = async { while channel.taken()[&NodeId(1)].end == Offset(1) { tokio::task::yield_now().await } } => {}
+    }
+    assert_eq!(channel.taken()[&NodeId(1)].end, Offset(1));
+}
+
 /// After a takeover that the check did not prevent, the broker refuses to serve the topic under that id, and does
 /// nothing else.
 #[tokio::test]

@@ -94,18 +94,9 @@ pub struct CreatedTopic {
 /// The result for each topic, in the order of the request.
 pub type Outcomes = Vec<Result<CreatedTopic, Refused>>;
 
-/// Decides about all topics of a request. A refused one does not affect the others.
+/// Decides about all topics of a request. A refused one does not affect the others. The names for which `is_being_deleted` holds are
+/// still taken.
 pub fn create_topics(
-    fitness: &ClusterFitness<'_>,
-    defaults: &TopicDefaults,
-    wanted: &[NewTopic],
-    charge: Charge<'_>,
-) -> Decided<Outcomes> {
-    create_topics_beside_deletions(fitness, defaults, wanted, charge, |_| false)
-}
-
-/// The same, while the names for which `is_being_deleted` holds are still taken.
-pub fn create_topics_beside_deletions(
     fitness: &ClusterFitness<'_>,
     defaults: &TopicDefaults,
     wanted: &[NewTopic],

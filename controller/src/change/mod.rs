@@ -185,7 +185,8 @@ pub fn decide(change: &Change, ground: &Ground<'_>) -> Decided<Result<String, Re
                 assignments: Vec::new(),
                 configs: configs.collect(),
             };
-            only(create_topics(fitness, &rules.topics, &[wanted], &free), |topic| {
+            // The writer refuses the name of a topic that brokers have not deleted yet.
+            only(create_topics(fitness, &rules.topics, &[wanted], &free, |_| false), |topic| {
                 format!("topic {name} created with {}, id {}", count(topic.partitions, "partition"), topic.id)
             })
         }

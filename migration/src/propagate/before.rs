@@ -17,7 +17,7 @@ use super::departures::Departures;
 use crate::dual_write::{RECORDS_PER_BATCH, replay};
 
 /// A broker that lacks more records than this is sent everything.
-const RECORDS_MAX: i64 = 200_000;
+pub(super) const RECORDS_MAX: i64 = 200_000;
 
 /// See the module. By default nothing is known, and brokers are sent everything.
 #[derive(Debug, Default)]
@@ -71,7 +71,7 @@ impl Before {
                 }
             }
         }
-        let is_too_much = before.departures.as_ref().is_some_and(Departures::is_full);
+        let is_too_much = before.departures.as_ref().is_some_and(Departures::has_forgotten);
         Ok(if is_too_much { Self::default() } else { before })
     }
 }

@@ -67,7 +67,8 @@ pub enum Enqueued {
 /// don't reach it.
 ///
 /// An implementation sends each broker its requests one at a time, in the order of the calls and in the versions of the
-/// request types, and repeats each until it is answered, whatever the answer: errors in answers are logged. Repeating
+/// request types, and repeats each until it is answered, whatever the answer: errors in answers are logged. Only a deletion
+/// that is refused for an outdated epoch does not count as answered. Repeating
 /// is safe because every request states how things are, not what to add. A broker that can't be reached is retried
 /// until its queue is closed (Kafka: every 100 ms).
 #[async_trait]

@@ -5,43 +5,54 @@
 //!
 //! | without this | so |
 //! | --- | --- |
-//! | that broker acknowledges the new topic's messages, and deletes them with the old topic | the new topic does not enter the log until every live replica in ZooKeeper mode has deleted it, as under Kafka's controller in ZooKeeper mode |
+//! | that broker acknowledges the new topic's messages, and deletes them with the old topic | the new topic does not enter the log until every running broker in ZooKeeper mode has answered the deletion |
+//! | so does a broker that has only lost its session, if it needs no follower for `acks=all` | a broker that was a partition's only replica in sync is waited for even while it is fenced |
 //! | a follower copies messages from one of the two topics into the other, because both have leader epoch 0 | the new topic begins above the leader epochs of the old one |
+//!
+//! Kafka's controller in ZooKeeper mode waits for every replica, also on brokers that are down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
-use metadata_core::id::{LeaderEpoch, NodeId, Offset, TopicId};
+use metadata_core::id::{KRaftLeaderEpoch, LeaderEpoch, NodeId, Offset, TopicId};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::{MetadataRecord, ZkMigrationState};
 use tokio::sync::watch;
 
+use super::plan::is_running;
+
 /// How many names are remembered. Beyond that the older half is forgotten.
 const NAMES_MAX: usize = 100_000;
 
-/// The topics whose deletion this controller has seen during the migration. Clones share their state.
+/// The topics that were deleted during the migration. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub struct DeletedTopics(Arc<watch::Sender<Deletions>>);
 
 #[derive(Debug, Default)]
 struct Deletions {
-    /// The last image that was followed; empty unless the migration is under way.
+    /// False if no broker is served, so that no image will ever arrive.
+    is_fed: bool,
+    /// The last image that was followed.
     seen: MetadataImage,
     by_name: BTreeMap<Arc<str>, Deletion>,
-    /// For some of these names, the brokers that may still serve the topic.
-    unconfirmed: BTreeMap<Arc<str>, BTreeSet<NodeId>>,
+    /// The greatest [`Deletion::end_offset`].
+    newest: Option<Offset>,
+    /// The offset (exclusive) up to which each broker has answered any controller.
+    answered: BTreeMap<NodeId, Offset>,
 }
 
 #[derive(Debug)]
 struct Deletion {
     /// The log no longer has the topic from here on (exclusive end).
-    by: Offset,
+    end_offset: Offset,
     last_epoch: LeaderEpoch,
+    /// The brokers that were the only replica in sync of some partition.
+    sole_replicas: BTreeSet<NodeId>,
 }
 
-fn is_live_on_zookeeper(image: &MetadataImage, id: NodeId) -> bool {
-    image.cluster().broker(id).is_some_and(|broker| broker.is_migrating_zk_broker && !broker.fenced)
+fn is_migrating(image: &MetadataImage) -> bool {
+    image.zk_migration_state() == ZkMigrationState::Migration
 }
 
 fn find_last_epoch(image: &MetadataImage, topic: TopicId) -> Option<LeaderEpoch> {
@@ -50,56 +61,86 @@ fn find_last_epoch(image: &MetadataImage, topic: TopicId) -> Option<LeaderEpoch>
 
 impl Deletions {
     fn follow(&mut self, image: &MetadataImage) {
-        if image.zk_migration_state() != ZkMigrationState::Migration {
-            *self = Self::default();
+        let before = std::mem::replace(&mut self.seen, image.clone());
+        if !is_migrating(image) || !is_migrating(&before) {
+            self.by_name.clear();
+            self.newest = None;
             return;
         }
-        let before = std::mem::replace(&mut self.seen, image.clone());
         for item in before.topics().names().diff(image.topics().names()) {
             let DiffItem::Remove(id, name) = item else { continue };
-            let last_epoch = find_last_epoch(&before, *id).unwrap_or(LeaderEpoch(0));
-            self.by_name.insert(Arc::clone(name), Deletion { by: image.position().end_offset, last_epoch });
-            let replicas = before.topics().partitions(*id).flat_map(|(_, it)| it.replicas.iter().copied());
-            self.unconfirmed.entry(Arc::clone(name)).or_default().extend(replicas);
+            let isrs = before.topics().partitions(*id).map(|(_, partition)| &partition.isr);
+            let deletion = Deletion {
+                end_offset: image.position().end_offset,
+                last_epoch: find_last_epoch(&before, *id).unwrap_or(LeaderEpoch(0)),
+                sole_replicas: isrs.filter(|isr| isr.len() == 1).flat_map(|isr| isr.iter().copied()).collect(),
+            };
+            self.newest = Some(deletion.end_offset);
+            self.by_name.insert(Arc::clone(name), deletion);
         }
         if self.by_name.len() > NAMES_MAX {
-            let mut ends: Vec<_> = self.by_name.values().map(|it| it.by).collect();
+            let mut ends: Vec<_> = self.by_name.values().map(|it| it.end_offset).collect();
             let median = *ends.select_nth_unstable(NAMES_MAX / 2).1;
-            self.by_name.retain(|_, it| it.by >= median);
-            self.unconfirmed.retain(|name, _| self.by_name.contains_key(name));
+            self.by_name.retain(|_, it| it.end_offset >= median);
         }
+    }
+
+    /// The brokers in ZooKeeper mode that have not answered up to `end_offset`.
+    fn list_brokers_behind(&self, end_offset: Offset) -> impl Iterator<Item = NodeId> {
+        let brokers = self.seen.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker).map(|(id, _)| id);
+        brokers.filter(move |id| self.answered.get(id).is_none_or(|answered| *answered < end_offset))
     }
 
     /// The topic of that name that `seen` still has, although it has left `image`.
     fn find_just_deleted(&self, name: &str, image: &MetadataImage) -> Option<TopicId> {
-        self.seen.topics().id(name).filter(|id| image.topics().name(*id).is_none())
+        self.seen.topics().id(name).filter(|id| is_migrating(image) && image.topics().name(*id).is_none())
     }
 
     fn is_being_deleted(&self, name: &str, image: &MetadataImage) -> bool {
-        self.unconfirmed.contains_key(name) || self.find_just_deleted(name, image).is_some()
+        let may_be_served = |deletion: &Deletion| {
+            let mut behind = self.list_brokers_behind(deletion.end_offset);
+            behind.any(|id| is_running(&self.seen, id) || deletion.sole_replicas.contains(&id))
+        };
+        self.by_name.get(name).is_some_and(may_be_served) || self.find_just_deleted(name, image).is_some()
     }
 }
 
 impl DeletedTopics {
+    /// An empty record that will be given the log's images by [`Self::follow`].
+    pub(crate) fn fed() -> Self {
+        Self(Arc::new(watch::Sender::new(Deletions { is_fed: true, ..Deletions::default() })))
+    }
+
     /// Takes the next image of the log. It must get every image that brokers are sent, before they are.
     pub(crate) fn follow(&self, image: &MetadataImage) {
         self.0.send_modify(|it| it.follow(image));
     }
 
-    /// Takes the offset (exclusive) up to which each broker has answered. Returns whether any deletion is still waited for.
-    ///
-    /// A broker that is down is not waited for, because it is sent the deletion before a new topic of that name.
-    pub(crate) fn confirm(&self, answered: &BTreeMap<NodeId, Offset>) -> bool {
-        self.0.send_if_modified(|Deletions { seen, by_name, unconfirmed }| {
-            let before = unconfirmed.len();
-            unconfirmed.retain(|name, brokers| {
-                let by = by_name.get(name).map(|it| it.by);
-                brokers.retain(|id| is_live_on_zookeeper(seen, *id) && answered.get(id).copied() < by);
-                !brokers.is_empty()
-            });
-            unconfirmed.len() < before
+    /// Takes offsets (exclusive) up to which brokers have answered.
+    pub(crate) fn confirm(&self, answers: impl IntoIterator<Item = (NodeId, Offset)>) {
+        self.0.send_if_modified(|Deletions { answered, .. }| {
+            let mut is_news = false;
+            for (id, end_offset) in answers {
+                if answered.get(&id).is_none_or(|known| *known < end_offset) {
+                    answered.insert(id, end_offset);
+                    is_news = true;
+                }
+            }
+            is_news
         });
-        !self.0.borrow().unconfirmed.is_empty()
+    }
+
+    /// Whether a running broker has yet to answer some deletion.
+    pub(crate) fn awaits_answers(&self) -> bool {
+        let deletions = self.0.borrow();
+        let mut behind = deletions.newest.into_iter().flat_map(|newest| deletions.list_brokers_behind(newest));
+        behind.any(|id| is_running(&deletions.seen, id))
+    }
+
+    /// Returns once the deletions of all leaders before `epoch` are known. Until then no name may be taken for free.
+    pub async fn wait_for_history(&self, epoch: KRaftLeaderEpoch) {
+        // This value is the sender, so the channel stays open.
+        _ = self.0.subscribe().wait_for(|it| !it.is_fed || it.seen.position().epoch >= epoch).await;
     }
 
     /// Whether a broker in ZooKeeper mode may still serve a topic of this name that has left the log, which is at `image`.
@@ -110,7 +151,6 @@ impl DeletedTopics {
     /// Returns once [`Self::is_being_deleted`] holds for none of these names. That may be never, so set a timeout.
     pub async fn wait_until_deleted(&self, names: &[&str], image: &MetadataImage) {
         let are_deleted = |it: &Deletions| names.iter().all(|name| !it.is_being_deleted(name, image));
-        // This value is the sender, so the channel stays open.
         _ = self.0.subscribe().wait_for(are_deleted).await;
     }
 
@@ -161,43 +201,58 @@ mod tests {
     }
 
     fn topic(name: &str, topic_id: TopicId, epoch: i32) -> [MetadataRecord; 2] {
-        let (replicas, leader_epoch) = ([1, 2, 3].map(NodeId).into(), LeaderEpoch(epoch));
+        topic_in_sync_on(&[1, 2, 3], name, topic_id, epoch)
+    }
+
+    fn topic_in_sync_on(isr: &[i32], name: &str, topic_id: TopicId, epoch: i32) -> [MetadataRecord; 2] {
+        let (replicas, isr) = ([1, 2, 3].map(NodeId).into(), isr.iter().copied().map(NodeId).collect());
+        let (leader, leader_epoch) = (NodeId::NONE, LeaderEpoch(epoch));
         [
             TopicRecord { name: name.to_owned(), topic_id, ..TopicRecord::default() }.into(),
-            PartitionRecord { topic_id, replicas, leader_epoch, ..PartitionRecord::default() }.into(),
+            PartitionRecord { topic_id, replicas, isr, leader, leader_epoch, ..PartitionRecord::default() }.into(),
         ]
     }
 
-    /// Broker 1 runs in ZooKeeper mode, 2 in KRaft mode, and 3 is down. The result has followed the log up to the deletion of topic `t`,
-    /// and the image is the one after that, which ends at 20.
-    fn before_deletion() -> (DeletedTopics, MetadataImage) {
+    /// Broker 1 runs in ZooKeeper mode, 2 in KRaft mode, and 3 is fenced. The result has followed the log up to the deletion of topic
+    /// `t`, and the image is the one after that, which ends at 20.
+    fn before_deletion(isr: &[i32]) -> (DeletedTopics, MetadataImage) {
         let brokers =
             [(1, true, false), (2, false, false), (3, true, true)].map(|(id, is_migrating_zk_broker, fenced)| {
                 RegisterBrokerRecord { broker_id: NodeId(id), is_migrating_zk_broker, fenced, ..Default::default() }
                     .into()
             });
-        let records = [&brokers[..], &topic("t", OLD, 4), &[ZkMigrationState::Migration.to_record().into()]].concat();
-        let (deleted, before) = (DeletedTopics::default(), apply(&MetadataImage::empty(), &records, 10));
+        let migration = ZkMigrationState::Migration.to_record().into();
+        let records = [&brokers[..], &topic_in_sync_on(isr, "t", OLD, 4), &[migration]].concat();
+        let (deleted, before) = (DeletedTopics::fed(), apply(&MetadataImage::empty(), &records, 10));
         deleted.follow(&before);
-        assert!(!deleted.is_being_deleted("t", &before));
+        assert!(!deleted.is_being_deleted("t", &before) && !deleted.awaits_answers());
         (deleted, apply(&before, &[RemoveTopicRecord { topic_id: OLD, ..Default::default() }.into()], 20))
     }
 
     #[test]
-    fn a_name_is_taken_until_each_live_replica_in_zookeeper_mode_has_answered() {
-        let (deleted, image) = before_deletion();
-        assert!(deleted.is_being_deleted("t", &image), "nobody was told yet");
-        deleted.follow(&image);
-        for (answered, is_taken) in [(None, true), (Some(19), true), (Some(20), false)] {
-            let is_waiting = deleted.confirm(&answered.map(|end| (NodeId(1), Offset(end))).into_iter().collect());
-            assert_eq!([is_waiting, deleted.is_being_deleted("t", &image)], [is_taken; 2], "{answered:?}");
+    fn a_name_is_taken_until_each_broker_that_could_acknowledge_messages_has_answered() {
+        for (what, isr, answers, awaits_answers, is_taken) in [
+            ("no answer", &[1, 2, 3][..], &[][..], true, true),
+            ("an answer to an earlier request", &[1, 2, 3], &[(1, 19)], true, true),
+            ("the running broker has answered", &[1, 2, 3], &[(1, 20)], false, false),
+            ("an outdated report changes nothing", &[1, 2, 3], &[(1, 20), (1, 5)], false, false),
+            ("the fenced broker needs no follower", &[3], &[(1, 20), (3, 19)], false, true),
+            ("it answered before it was fenced", &[3], &[(1, 20), (3, 20)], false, false),
+            ("a broker in KRaft mode reads the log", &[2], &[(1, 20)], false, false),
+        ] {
+            let (deleted, image) = before_deletion(isr);
+            assert!(deleted.is_being_deleted("t", &image), "no broker has been sent the deletion yet");
+            deleted.follow(&image);
+            deleted.confirm(answers.iter().map(|(id, end)| (NodeId(*id), Offset(*end))));
+            let found = (deleted.awaits_answers(), deleted.is_being_deleted("t", &image));
+            assert_eq!(found, (awaits_answers, is_taken), "{what}");
             assert!(!deleted.is_being_deleted("u", &image));
         }
     }
 
     #[test]
     fn until_the_finalization_a_new_topic_begins_above_the_epochs_of_its_namesake() {
-        let (deleted, image) = before_deletion();
+        let (deleted, image) = before_deletion(&[1, 2, 3]);
         let check = |name, epoch| {
             let mut records = topic(name, NEW, 0);
             deleted.raise_leader_epochs(&mut records, &image);
@@ -205,7 +260,7 @@ mod tests {
         };
         check("t", 5);
         deleted.follow(&image);
-        deleted.confirm(&[(NodeId(1), Offset(20))].into());
+        deleted.confirm([(NodeId(1), Offset(20))]);
         check("t", 5);
         check("u", 0);
 

@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
-use metadata_core::id::{BrokerEpoch, NodeId, Offset};
+use metadata_core::id::{BrokerEpoch, NodeId, Offset, TimestampMs};
 use metadata_core::image::{MetadataImage, PartitionRegistration, TopicPartition};
 use metadata_core::record::ZkMigrationState;
 
@@ -32,6 +32,9 @@ use super::request::{LeaderAndIsrPartition, StopReplicaPartition, UpdateMetadata
 /// How many partitions are remembered. Beyond that the oldest is forgotten, and its replicas stay where they are.
 const PARTITIONS_MAX: usize = 20_000;
 
+/// For this long, by the log's timestamps, no partition is forgotten, because a broker that lags may still lead it.
+const KEPT_AT_LEAST_MS: i64 = 3_600_000;
+
 /// What has left brokers since this controller began to follow the log.
 #[derive(Debug, Default)]
 pub(crate) struct Departures {
@@ -39,6 +42,7 @@ pub(crate) struct Departures {
     /// See [`Self::was_told_by_another`].
     told_by_another: BTreeMap<NodeId, BrokerEpoch>,
     partitions: VecDeque<(TopicPartition, Departure)>,
+    has_forgotten: bool,
     /// Brokers that were registered or unregistered.
     pub(super) came_or_went: BTreeSet<NodeId>,
 }
@@ -53,6 +57,7 @@ struct Departure {
     unconfirmed: Vec<NodeId>,
     /// The log no longer has the partition from here on (exclusive end).
     by: Offset,
+    time: TimestampMs,
 }
 
 impl Departures {
@@ -71,9 +76,13 @@ impl Departures {
         self.forget_the_oldest();
     }
 
-    /// Whether some partitions may have been forgotten.
-    pub(super) fn is_full(&self) -> bool {
-        self.partitions.len() >= PARTITIONS_MAX
+    /// The last image that was followed.
+    pub(crate) fn seen(&self) -> &MetadataImage {
+        &self.seen
+    }
+
+    pub(super) fn has_forgotten(&self) -> bool {
+        self.has_forgotten
     }
 
     /// `taken` returns the offset (exclusive) up to which a broker has accepted everything.
@@ -85,7 +94,10 @@ impl Departures {
 
     fn forget_the_oldest(&mut self) {
         let too_many = self.partitions.len().saturating_sub(PARTITIONS_MAX);
-        self.partitions.drain(..too_many);
+        let is_old = |(_, it): &&(_, Departure)| self.seen.timestamp().0.saturating_sub(it.time.0) > KEPT_AT_LEAST_MS;
+        let forgotten = self.partitions.iter().take(too_many).take_while(is_old).count();
+        self.partitions.drain(..forgotten);
+        self.has_forgotten |= forgotten > 0;
     }
 
     /// Whether this run of a broker was already served by another controller, possibly one in ZooKeeper mode, and
@@ -116,8 +128,8 @@ impl Departures {
             let stays = |id: &NodeId| is.is_some_and(|is| is.replicas.contains(id));
             let brokers: Vec<NodeId> = was.replicas.iter().copied().filter(|id| !stays(id)).collect();
             if let Some(name) = before.topics().name(key.topic_id).filter(|_| !brokers.is_empty()) {
-                let (name, by) = (Arc::clone(name), image.position().end_offset);
-                self.partitions.push_back((*key, Departure { name, unconfirmed: brokers.clone(), brokers, by }));
+                let (name, by, time) = (Arc::clone(name), image.position().end_offset, image.timestamp());
+                self.partitions.push_back((*key, Departure { name, unconfirmed: brokers.clone(), brokers, by, time }));
             }
         }
         self.forget_the_oldest();
@@ -173,5 +185,33 @@ impl Departures {
             push(changes.replicas.entry(id).or_default(), name, key.topic_id, partition);
         }
         changes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::id::{PartitionId, Position};
+    use metadata_core::image::MetadataDelta;
+    use metadata_core::record::{MetadataRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
+
+    use super::*;
+
+    #[test]
+    fn a_large_deletion_is_remembered_in_full_while_a_broker_may_lag_behind_it() {
+        let mut departures = Departures::default();
+        let mut follow = |records: Vec<MetadataRecord>, time| {
+            let mut delta = MetadataDelta::new(&departures.seen);
+            records.iter().for_each(|record| delta.replay(record).unwrap());
+            departures.follow(&delta.apply(Position::START, TimestampMs(time)));
+            (departures.partitions.len(), departures.has_forgotten())
+        };
+        let partition = |number| {
+            PartitionRecord { partition_id: PartitionId(number), replicas: vec![NodeId(1)], ..Default::default() }
+                .into()
+        };
+        let topic = TopicRecord { name: "t".into(), ..Default::default() }.into();
+        follow([topic].into_iter().chain((0..).map(partition).take(PARTITIONS_MAX + 1)).collect(), 0);
+        assert_eq!(follow(vec![RemoveTopicRecord::default().into()], 0), (PARTITIONS_MAX + 1, false));
+        assert_eq!(follow(Vec::new(), KEPT_AT_LEAST_MS + 1), (PARTITIONS_MAX, true));
     }
 }

@@ -44,6 +44,7 @@ mod channel;
 mod deleted_topics;
 mod departures;
 mod deputies;
+mod history;
 mod plan;
 mod propagator;
 mod request;
@@ -53,6 +54,7 @@ pub use channel::{BrokerChannel, Enqueued, Receiver, TakenUpTo};
 pub use deleted_topics::DeletedTopics;
 pub(crate) use departures::Departures;
 pub use deputies::deputies;
+pub(crate) use history::replay_deletions;
 pub(crate) use plan::in_zookeeper_mode;
 pub use propagator::{Order, Propagated, Propagator};
 pub use request::{

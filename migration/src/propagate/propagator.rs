@@ -293,8 +293,11 @@ impl Propagator {
     }
 
     /// How much of the log each broker has answered, computed from what it has answered of its queue.
-    pub(crate) fn answered(&self, of_queues: &BTreeMap<NodeId, TakenUpTo>) -> BTreeMap<NodeId, Offset> {
-        let answered = |(id, (_, standing)): (&NodeId, &(Receiver, Standing))| {
+    pub(crate) fn answered(
+        &self,
+        of_queues: &BTreeMap<NodeId, TakenUpTo>,
+    ) -> impl Iterator<Item = (&Receiver, TakenUpTo)> {
+        self.brokers.iter().filter_map(|(id, (receiver, standing))| {
             let up_to = of_queues.get(id)?;
             let end = match standing {
                 // No change since then has concerned it.
@@ -302,15 +305,14 @@ impl Propagator {
                 Standing::Told(_) | Standing::Busy(_) | Standing::Owed { .. } => up_to.end,
                 Standing::Greeted | Standing::Closing => return None,
             };
-            Some((*id, end))
-        };
-        self.brokers.iter().filter_map(answered).collect()
+            Some((receiver, TakenUpTo { end, ..*up_to }))
+        })
     }
 
     /// The same for the brokers that have refused nothing, each with its epoch.
     pub fn taken(&self, of_queues: &BTreeMap<NodeId, TakenUpTo>) -> BTreeMap<NodeId, (BrokerEpoch, Offset)> {
-        let accepted = self.answered(of_queues).into_iter().filter(|(id, _)| !of_queues[id].has_refused);
-        accepted.filter_map(|(id, end)| Some((id, (self.brokers[&id].0.epoch?, end)))).collect()
+        let accepted = self.answered(of_queues).filter(|(_, up_to)| !up_to.has_refused);
+        accepted.filter_map(|(receiver, up_to)| Some((receiver.id, (receiver.epoch?, up_to.end)))).collect()
     }
 
     /// Takes the result of [`Self::taken`]. A deletion that a broker has taken is not sent again after its next restart.

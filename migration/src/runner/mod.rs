@@ -139,7 +139,7 @@ impl Migration {
             registry: registry.clone(),
             log: Arc::clone(&ports.log),
             finalization_check: ports.finalization_check.clone(),
-            deleted_topics: DeletedTopics::default(),
+            deleted_topics: if ports.channel.is_some() { DeletedTopics::fed() } else { DeletedTopics::default() },
             mends: Arc::default(),
             elected: Arc::default(),
         };

@@ -29,8 +29,7 @@ use crate::dual_write::{
     image_at, led_by_another,
 };
 use crate::first_configs::Disclosure;
-use crate::propagate::DeletedTopics;
-use crate::propagate::{BrokerChannel, in_zookeeper_mode};
+use crate::propagate::{BrokerChannel, DeletedTopics, in_zookeeper_mode};
 use crate::shared;
 use crate::store_answers::{check_capability, check_next};
 

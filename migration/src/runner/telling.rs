@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use metadata_core::controllers::{Announcer, Taken};
-use metadata_core::id::KRaftLeaderEpoch;
+use metadata_core::id::{KRaftLeaderEpoch, Offset};
 use metadata_core::image::Endpoint;
 use metadata_core::leadership::Fence;
 use metadata_core::log::MetadataLog;
@@ -18,7 +18,9 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::watched::Brokers;
 use crate::first_configs::Disclosure;
-use crate::propagate::{ActingController, Before, BrokerChannel, DeletedTopics, Departures, Propagator};
+use crate::propagate::{
+    ActingController, Before, BrokerChannel, DeletedTopics, Departures, Propagator, replay_deletions,
+};
 
 /// How long to wait after a failure of the channel.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -129,6 +131,32 @@ impl Sources {
         }
     }
 
+    /// Follows what has happened under other leaders, because this controller must send their deletions to a broker that they did
+    /// not reach. Returns the end of the log.
+    async fn catch_up(&self, log: &dyn MetadataLog, departures: &mut Departures) -> Offset {
+        let (seen, image) = (departures.seen().clone(), log.image());
+        let mut follow = |image: &_| {
+            departures.follow(image);
+            self.deleted_topics.follow(image);
+        };
+        if let Err(error) = replay_deletions(log, &seen, &image, &mut follow).await {
+            tracing::warn!(error = crate::failure::chain(&error), "the log could not be searched for deleted topics");
+        }
+        if let Some(taken) = self.announcer.as_ref().and_then(|announcer| announcer.taken_before()) {
+            self.deleted_topics.confirm(taken.brokers.into_iter().map(|(id, (_, end))| (id, end)));
+        }
+        follow(&image);
+        image.position().end_offset
+    }
+
+    /// Notes which deletions brokers have answered. Returns whether any is still waited for.
+    fn confirm_deletions(&self, propagator: &Propagator, channel: &dyn BrokerChannel) -> bool {
+        self.deleted_topics.awaits_answers() && {
+            self.deleted_topics.confirm(propagator.answered(&channel.taken()).map(|(to, up_to)| (to.id, up_to.end)));
+            self.deleted_topics.awaits_answers()
+        }
+    }
+
     fn announce(&self, propagator: &mut Propagator, controller: ActingController, channel: &dyn BrokerChannel) {
         let brokers = propagator.taken(&channel.taken());
         propagator.forget_taken_deletions(&brokers);
@@ -167,17 +195,15 @@ async fn tell(
                 departures = propagator.take_departures();
                 propagator.end(&*channel).await;
             }
-            // A deletion under another leader must be sent by this one if a broker is unreachable until then.
-            let image = log.image();
-            departures.follow(&image);
-            sources.deleted_topics.follow(&image);
+            let end = sources.catch_up(&*log, &mut departures).await;
             tokio::select! {
                 changed = acting.changed() => if changed.is_err() { return },
-                committed = log.committed(image.position().end_offset) => if committed.is_err() { return },
+                committed = log.committed(end) => if committed.is_err() { return },
             }
             continue;
         };
         if telling.is_none() {
+            sources.catch_up(&*log, &mut departures).await;
             let before = sources.told_before(&*log, controller).await;
             let departures = std::mem::take(&mut departures);
             let mut propagator = propagator_of(controller).after(departures).going_on_from(before);
@@ -217,7 +243,7 @@ async fn tell(
             }
         }
         loop {
-            let is_deleting = sources.deleted_topics.confirm(&propagator.answered(&channel.taken()));
+            let is_deleting = sources.confirm_deletions(propagator, &*channel);
             tokio::select! {
                 changed = acting.changed() => if changed.is_err() { return },
                 committed = log.committed(end) => if committed.is_err() { return },

@@ -122,6 +122,7 @@ start_without_agent() {
     ! systemctl show "$service" --property ExecStart --property Environment | grep -qF "$agent/" ||
         fail "another file of $service names $agent: take that out"
     delete_agent
+    emit agent-removed </dev/null
 }
 
 # $1 is its name. The drop-in for the new release overrules it.
@@ -129,6 +130,7 @@ remove_interim_drop_in() {
     [ -f "$drop_in" ] && [ -f "$(dirname "$drop_in")/$1" ] || return 0
     rm "$(dirname "$drop_in")/$1"
     systemctl daemon-reload
+    emit interim-removed </dev/null
 }
 
 # $1 are the encoded lines for the broker's file, which its old release accepts too. $2 and $3 are the name of a drop-in, and its

@@ -20,6 +20,13 @@ pub(super) fn build_agent() -> ShellCommand {
     shell_command!("build_agent {} {}", java, build)
 }
 
+/// What [`BrokerHost::tidy_up_service`] has found and removed.
+pub(crate) struct ServiceCleanup {
+    pub(crate) removed_agent: bool,
+    /// The drop-in that named the interim release.
+    pub(crate) removed_drop_in: bool,
+}
+
 impl BrokerHost<'_> {
     /// Why the broker could not be started with the agent, by the output of a script that has called [`build_agent`].
     pub(super) fn judge_agent(&self, output: &ScriptOutput) -> Option<MachineFault> {
@@ -35,13 +42,17 @@ impl BrokerHost<'_> {
     ///
     /// # Errors
     /// The machine can't be reached, or a command fails.
-    pub(crate) async fn tidy_up_service(&self) -> Result<(), Failure> {
+    pub(crate) async fn tidy_up_service(&self) -> Result<ServiceCleanup, Failure> {
         let call = shell_command!(
             "remove_interim_drop_in {}; start_without_agent {}",
             INTERIM_DROP_IN,
             encode(self.derive_drop_in(false))
         );
-        self.found.machine.run(&self.script().then(call)).await.map(drop)
+        let output = self.found.machine.run(&self.script().then(call)).await?;
+        Ok(ServiceCleanup {
+            removed_agent: output.has("agent-removed"),
+            removed_drop_in: output.has("interim-removed"),
+        })
     }
 
     /// Looks for whatever would keep the broker from starting with the release in this folder, in ZooKeeper mode.

@@ -16,6 +16,7 @@ use super::{LOOK_EVERY, Migration};
 use crate::hosts::{BrokerHost, ControllerHost};
 use crate::machine::AT_ONCE;
 use crate::setup::FILE_NAME;
+use crate::wording::counted;
 
 /// Kafka's controllers tell their leader which versions they support some seconds after their start, and it refuses until then.
 const VOTERS_KNOWN_WITHIN: Duration = Duration::from_secs(45);
@@ -70,19 +71,17 @@ impl Migration<'_> {
     /// broker does not start without a jar that is named.
     async fn tidy_up_brokers(&self) -> Result<(), Failure> {
         let file = &self.setup.file;
-        let done = match (&file.brokers.agent, &file.brokers.interim_release, &file.commands.start_broker) {
-            (Some(_), _, None) => "removed the agent: each broker starts without it the next time",
-            (None, Some(_), None) => {
-                "no broker's service names Kafka 3.9 any longer; its file from before that is FILE.before-upgrade"
-            }
-            (Some(folder), _, Some(_)) => {
+        if file.commands.start_broker.is_some() {
+            if let Some(folder) = &file.brokers.agent {
                 self.shell.say_with_time(format_args!(
                     "brokers no longer need the agent: take it out of whatever starts them, then delete {folder} on their machines"
                 ));
-                return Ok(());
             }
-            (None, _, Some(_)) | (None, None, None) => return Ok(()),
-        };
+            return Ok(());
+        }
+        if file.brokers.agent.is_none() && file.brokers.interim_release.is_none() {
+            return Ok(());
+        }
         let tidy_up = async |id: &i32| {
             let tidied = async { BrokerHost::read(file, NodeId(*id)).await?.tidy_up_service().await };
             tidied.await.map_err(|failure| {
@@ -91,8 +90,20 @@ impl Migration<'_> {
                 ))
             })
         };
-        stream::iter(file.brokers.hosts.keys().map(tidy_up)).buffered(AT_ONCE).try_collect::<()>().await?;
-        self.shell.say_with_time(done);
+        let cleanups: Vec<_> =
+            stream::iter(file.brokers.hosts.keys().map(tidy_up)).buffered(AT_ONCE).try_collect().await?;
+        let agents = cleanups.iter().filter(|it| it.removed_agent).count();
+        if agents > 0 {
+            let brokers = counted(agents, "broker");
+            self.shell.say_with_time(format_args!("removed the agent of {brokers}: the next start is without it"));
+        }
+        let drop_ins = cleanups.iter().filter(|it| it.removed_drop_in).count();
+        if drop_ins > 0 {
+            self.shell.say_with_time(format_args!(
+                "removed the drop-in for the interim release of {}; a broker's file from before that release is FILE.before-upgrade",
+                counted(drop_ins, "broker")
+            ));
+        }
         Ok(())
     }
 

@@ -44,6 +44,24 @@ pub(crate) fn describe_need_of_agent(release: BrokerRelease) -> String {
     )
 }
 
+/// Refuses a broker of Kafka 2.8 with several disks, unless they are looked at right before it starts in KRaft mode. An operator's restart
+/// command leaves no moment for that between the stop and the start.
+pub(crate) fn check_disks_can_be_watched(
+    id: NodeId,
+    old: &BrokerConfig,
+    before: &BeforeRestart,
+    access: LogDirAccess,
+    are_here: bool,
+) -> Result<(), Failure> {
+    let are_watched = access == LogDirAccess::Remote || access == LogDirAccess::Local && are_here;
+    if are_watched || before.replicas_to_check.is_empty() || old.log_dirs().len() < 2 {
+        return Ok(());
+    }
+    Err(Failure::failed(format!("broker {id} has several log directories, and they can't be watched from here"))
+        .why("Kafka 2.8 leaves partition.metadata behind when it moves a replica to another disk, and KRaft mode would set that replica aside")
+        .next("use `zk2kraft migrate`, or run `zk2kraft step next --broker-config` on the broker's machine, as the broker's user"))
+}
+
 /// A broker's new configuration.
 pub(crate) struct Prepared {
     /// The settings. They may contain passwords.
@@ -84,15 +102,14 @@ pub(crate) async fn prepare(
         if !before.replicas_to_check.is_empty() {
             let dirs: Result<Vec<_>, _> = old.log_dirs().iter().map(|dir| BrokerDir::look(dir)).collect();
             check_topic_ids(id, &dirs?, &before.replicas_to_check)?;
+            if old.log_dirs().len() > 1 {
+                remarks.push(format!(
+                    "don't move replicas between the disks of broker {id} before its restart, because KRaft mode would set them aside"
+                ));
+            }
         }
-    } else if checks.log_dirs != LogDirAccess::Remote
-        && !before.replicas_to_check.is_empty()
-        && old.log_dirs().len() > 1
-    {
-        return Err(Failure::failed(format!("broker {id} has several log directories, and they can't be seen from here"))
-            .why("Kafka 2.8 leaves partition.metadata behind when it moves a replica to another disk, and KRaft mode would set that replica aside")
-            .next("use `zk2kraft migrate`, or run `zk2kraft step next --broker-config` on the broker's machine, as the broker's user"));
     }
+    check_disks_can_be_watched(id, old, before, checks.log_dirs, disks.broker == Some(id))?;
     let failed = |why: String| Failure::failed(format!("no configuration can be made for broker {id}")).why(why);
     let controller = before.controller.clone().map_err(|why| {
         failed(why).next("the controller writes this file when it serves brokers: set listeners in its file")
@@ -160,11 +177,11 @@ mod on_files {
             };
             let old = BrokerConfig::parse(&format!("log.dirs={dirs}")).unwrap();
             let failure = prepare(NodeId(1), &old, &before, Checks { log_dirs, ..Checks::default() }).await.err();
-            assert_eq!(
-                failure.is_some_and(|it| it.what().contains("several log directories")),
-                is_refused,
-                "{dirs} {log_dirs:?}"
-            );
+            let refusal =
+                is_refused.then_some("broker 1 has several log directories, and they can't be watched from here");
+            assert_eq!(failure.as_ref().map(Failure::what), refusal, "{dirs} {log_dirs:?}: {failure:?}");
+            let if_here = check_disks_can_be_watched(NodeId(1), &old, &before, log_dirs, true);
+            assert_eq!(if_here.is_err(), is_refused && log_dirs == PossiblyLocal, "{dirs} {log_dirs:?}");
         }
     }
 }

@@ -40,7 +40,9 @@ use crate::machine::AT_ONCE;
 use crate::restart::back::{missing, no_such_broker};
 use crate::restart::checks::{check_topic_ids, not_started};
 use crate::restart::disks::Disks;
-use crate::restart::prepare::{Checks, LogDirAccess, Prepared, describe_need_of_agent, prepare};
+use crate::restart::prepare::{
+    Checks, LogDirAccess, Prepared, check_disks_can_be_watched, describe_need_of_agent, prepare,
+};
 use crate::setup::MigrationFile;
 use crate::wording::{FailureText as _, counted, format_duration};
 
@@ -404,16 +406,17 @@ impl<'a> Roll<'a> {
     }
 
     async fn convert(&self, id: NodeId, old: &BrokerConfig, before: &BeforeRestart) -> Result<Prepared, Failure> {
+        let log_dirs = match self.access {
+            BrokerAccess::Commands { .. } => LogDirAccess::PossiblyLocal,
+            BrokerAccess::Machines(_) => LogDirAccess::Remote,
+        };
         if old.get("process.roles").is_none() {
             let RollOrder { kafka, despite_differences, .. } = &self.order;
-            let log_dirs = match self.access {
-                BrokerAccess::Commands { .. } => LogDirAccess::PossiblyLocal,
-                BrokerAccess::Machines(_) => LogDirAccess::Remote,
-            };
             let checks = Checks { kafka: kafka.as_deref(), despite_differences: *despite_differences, log_dirs };
             return prepare(id, old, before, checks).await;
         }
         // An interrupted restart has already replaced the file.
+        check_disks_can_be_watched(id, old, before, log_dirs, false)?;
         let refusals = refusals(old.written());
         if !refusals.is_empty() {
             return Err(not_started(id, refusals));

@@ -43,7 +43,7 @@ fn create(image: &MetadataImage, wanted: &[NewTopic]) -> Decided<Outcomes> {
 fn charged(image: &MetadataImage, wanted: &[NewTopic], charge: Charge<'_>) -> Decided<Outcomes> {
     let fitness = ClusterFitness { image, in_zookeeper: None };
     let defaults = TopicDefaults { partitions: 3, replication_factor: 2, ..TopicDefaults::default() };
-    create_topics(&fitness, &defaults, wanted, charge)
+    create_topics(&fitness, &defaults, wanted, charge, |_| false)
 }
 
 #[test]

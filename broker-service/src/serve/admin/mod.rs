@@ -200,8 +200,7 @@ impl Admin {
         let decide = |image: &MetadataImage| {
             let there = alive(&self.migration, image);
             let decided = decide(&ClusterFitness { image, in_zookeeper: Some(&there) })?;
-            let mut records = if validate_only { Vec::new() } else { decided.records };
-            self.migration.deleted_topics().raise_leader_epochs(&mut records, image);
+            let records = if validate_only { Vec::new() } else { decided.records };
             Ok(Decided { records, answer: decided.answer })
         };
         let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or_default());

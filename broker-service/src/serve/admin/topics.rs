@@ -45,13 +45,7 @@ impl Admin {
         _ = tokio::time::timeout(TOLD_WITHIN, deleted.wait_until_deleted(&names, &self.log.image())).await;
         let decide = |fitness: &ClusterFitness<'_>, charge: Charge<'_>| {
             let is_being_deleted = |name: &str| deleted.is_being_deleted(name, fitness.image);
-            create_topics::create_topics_beside_deletions(
-                fitness,
-                &self.topic_defaults(),
-                &wanted,
-                charge,
-                is_being_deleted,
-            )
+            create_topics::create_topics(fitness, &self.topic_defaults(), &wanted, charge, is_being_deleted)
         };
         let outcomes = self.write_charged(&quota, request.timeout_ms, request.validate_only, decide).await?;
         let denied =

@@ -9,7 +9,7 @@ use metadata_core::leadership::{AfterClaim, KraftLeadership, Leadership, ZkClaim
 use metadata_core::log::Append;
 use metadata_core::record::{
     BrokerEndpoint, MetadataRecord, PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
-    VersionedRecord,
+    VersionedRecord, ZkMigrationState,
 };
 use metadata_core::store::Txn;
 
@@ -120,6 +120,10 @@ async fn led() -> MemLog {
 }
 
 fn telling(log: &MemLog, channel: &Arc<RecordedChannel>) -> Telling {
+    telling_with(log, channel, DeletedTopics::fed())
+}
+
+fn telling_with(log: &MemLog, channel: &Arc<RecordedChannel>, deleted_topics: DeletedTopics) -> Telling {
     let (telling, work) = Telling::new(
         Arc::new(log.clone()),
         Arc::<RecordedChannel>::clone(channel),
@@ -130,7 +134,7 @@ fn telling(log: &MemLog, channel: &Arc<RecordedChannel>) -> Telling {
             present: watch::channel(None).1,
             announcer: None,
             disclosure: Disclosure::default(),
-            deleted_topics: DeletedTopics::default(),
+            deleted_topics,
         },
     );
     drop(tokio::spawn(work));
@@ -208,11 +212,10 @@ async fn a_broker_that_another_controller_has_told_of_topics_hears_first_who_the
     assert_eq!(channel.take()[..3], [&first[..1], &everything(1, 6)].concat());
 }
 
-/// Paused time passes only once there is nothing else to do, so every step of the log has been seen.
-#[tokio::test(start_paused = true)]
-async fn what_is_deleted_under_another_leader_is_told_by_the_next_one() {
-    let (log, channel) = (led().await, Arc::<RecordedChannel>::default());
-    let without_settings = RegisterBrokerRecord {
+/// A log in migration, whose broker 1 has no migration settings.
+async fn led_without_migration_settings() -> MemLog {
+    let log = led().await;
+    let broker = RegisterBrokerRecord {
         broker_id: NodeId(1),
         broker_epoch: BrokerEpoch(2),
         incarnation_id: broker_registry::watched_incarnation(2),
@@ -220,9 +223,45 @@ async fn what_is_deleted_under_another_leader_is_told_by_the_next_one() {
         fenced: false,
         ..Default::default()
     };
-    append(&log, without_settings, 3).await;
-    append(&log, TopicRecord { name: "t".into(), ..Default::default() }, 0).await;
-    append(&log, PartitionRecord { replicas: vec![NodeId(1)], isr: vec![NodeId(1)], ..Default::default() }, 0).await;
+    append(&log, broker, 3).await;
+    append(&log, ZkMigrationState::Migration.to_record(), 0).await;
+    log
+}
+
+async fn create_topic(log: &MemLog) {
+    append(log, TopicRecord { name: "t".into(), ..Default::default() }, 0).await;
+    append(log, PartitionRecord { replicas: vec![NodeId(1)], isr: vec![NodeId(1)], ..Default::default() }, 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_controller_that_has_started_since_a_deletion_sends_it_and_keeps_the_name() {
+    let (log, channel) = (led_without_migration_settings().await, Arc::<RecordedChannel>::default());
+    create_topic(&log).await;
+    append(&log, RemoveTopicRecord::default(), 0).await;
+    let deleted_topics = DeletedTopics::fed();
+    let telling = telling_with(&log, &channel, deleted_topics.clone());
+    deleted_topics.wait_for_history(log.image().position().epoch).await;
+    assert!(deleted_topics.is_being_deleted("t", &log.image()));
+    telling.everything(claimed(&log, 5).await).await;
+    assert_eq!(channel.take().last().unwrap(), "stop 1: a change in epoch 5");
+}
+
+#[tokio::test]
+async fn a_topic_that_came_and_went_between_two_images_is_found() {
+    let log = led_without_migration_settings().await;
+    let seen = log.image();
+    create_topic(&log).await;
+    append(&log, RemoveTopicRecord::default(), 0).await;
+    let mut counts = Vec::new();
+    replay_deletions(&log, &seen, &log.image(), |it| counts.push(it.topics().all_partitions().count())).await.unwrap();
+    assert_eq!(counts, [0, 0, 1, 0]);
+}
+
+/// Paused time passes only once there is nothing else to do, so every step of the log has been seen.
+#[tokio::test(start_paused = true)]
+async fn what_is_deleted_under_another_leader_is_told_by_the_next_one() {
+    let (log, channel) = (led_without_migration_settings().await, Arc::<RecordedChannel>::default());
+    create_topic(&log).await;
     let telling = telling(&log, &channel);
     tokio::time::sleep(PAUSE).await;
     append(&log, RemoveTopicRecord::default(), 0).await;

@@ -9,36 +9,115 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 use store_zk::znode::path;
 
-use crate::harness::{Cluster, Run, Setup, accepted, eventually, topic_name, until};
+use crate::harness::{Cluster, Run, SHORT_SESSION_MS, Setup, accepted, eventually, topic_name, until};
 
 /// A client creates the first again, and a broker the second.
 const TOPICS: [&str; 2] = ["orders", "clicks"];
+
+/// Its only replica is on the broker that is paused.
+const SINGLE: &str = "single";
+
+/// How often the leader is made busy, and with how many new partitions.
+const BUSY_ROUNDS: usize = 2;
+const BUSY_PARTITIONS: usize = 1_500;
 
 /// Much longer than a broker's topic takes to reach clients otherwise.
 const WATCHED_FOR: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+    let mut cluster = start(run).await?;
+    pause_leader_and_delete(run, &mut cluster, &TOPICS).await?;
+    check_names_are_kept(run, &mut cluster).await
+}
+
+/// The deletion has not left the controller's queue when that controller is killed, and its successor has never seen the topics.
+pub(super) async fn run_with_restart(run: &Run) -> Result<(), Failure> {
+    let mut cluster = start(run).await?;
+    pause_leader_and_delete(run, &mut cluster, &TOPICS).await?;
+    cluster.controllers.kill();
+    cluster.start_controllers().await?;
+    until("the controller writes to ZooKeeper again", async || cluster.dual_writes().await).await?;
+    check_names_are_kept(run, &mut cluster).await
+}
+
+/// The paused broker is taken for dead, and still needs no other broker to acknowledge messages.
+pub(super) async fn run_with_lost_session(run: &Run) -> Result<(), Failure> {
+    let mut cluster =
+        Cluster::start(run, Setup::brokers(3).broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS)).await?;
+    cluster.take_over().await?;
+    cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
+    cluster.client.create_topic(1, TOPICS[0], &[&[0, 1]]).await?;
+    pause_leader_and_delete(run, &mut cluster, &[TOPICS[0], SINGLE]).await?;
+    run.step("the leader loses its session");
+    until("ZooKeeper has dropped the leader", async || cluster.zookeeper.lacks(&cluster.brokers[0].znode()).await)
+        .await?;
+    cluster.client.create_topic(1, TOPICS[0], &[&[1, 2]]).await?;
+    cluster.client.write(1, TOPICS[0], 0, 100).await?;
+    check_creation(run, &cluster, SINGLE, Err("TopicAlreadyExists")).await?;
+    run.step("the leader goes on");
+    cluster.brokers[0].signal("CONT")?;
+    cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
+    cluster.client.write(1, SINGLE, 0, 100).await?;
+    cluster.check_works().await
+}
+
+/// No broker is paused: the leader lags because it has just been given many replicas.
+pub(super) async fn run_with_busy_leader(run: &Run) -> Result<(), Failure> {
+    let cluster = start(run).await?;
+    for round in 0..BUSY_ROUNDS {
+        let name = format!("again-{round}");
+        run.step(format_args!("{name} is deleted and created again right after a large topic"));
+        cluster.client.create_topic(0, &name, &[&[0]]).await?;
+        until("both brokers know it", async || cluster.client.partition(1, &name, 0).await.is_ok()).await?;
+        cluster.client.create_topic(1, &format!("large-{round}"), &vec![&[0][..]; BUSY_PARTITIONS]).await?;
+        delete(&cluster, &[&name]).await?;
+        cluster.client.create_topic(1, &name, &[&[0]]).await?;
+        cluster.client.write(1, &name, 0, 100).await?;
+    }
+    cluster.check_works().await
+}
+
+async fn start(run: &Run) -> Result<Cluster<'_>, Failure> {
     let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
     cluster.fill_topic("kept", &[&[0, 1], &[1, 0]], 100).await?;
     cluster.take_over().await?;
     for topic in TOPICS {
         cluster.client.create_topic(1, topic, &[&[0, 1]]).await?;
     }
+    Ok(cluster)
+}
 
+async fn pause_leader_and_delete(run: &Run, cluster: &mut Cluster<'_>, topics: &[&str]) -> Result<(), Failure> {
     run.step("the leader is paused, and the topics are deleted");
     cluster.brokers[0].signal("STOP")?;
-    let deletion =
-        DeleteTopicsRequest::default().with_topic_names(TOPICS.map(topic_name).into()).with_timeout_ms(10_000);
+    delete(cluster, topics).await
+}
+
+async fn delete(cluster: &Cluster<'_>, topics: &[&str]) -> Result<(), Failure> {
+    let names = topics.iter().copied().map(topic_name).collect();
+    let deletion = DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(10_000);
     cluster.client.ask_controller(1, &deletion, 5).await.map_err(Failure::failed)?;
-    until("the other broker knows that", async || cluster.client.partition(1, TOPICS[0], 0).await.is_err()).await?;
-    for (name, expected) in [(TOPICS[0], Err("TopicAlreadyExists".to_owned())), ("other", Ok(()))] {
-        let topic =
-            CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(2);
-        let creation = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
-        let response = cluster.client.ask_controller(1, &creation, 5).await.map_err(Failure::failed)?;
-        let answer = response.topics.iter().try_for_each(|it| accepted(it.error_code));
-        run.check(&format!("the creation of {name} gets {expected:?}"), answer == expected, format_args!("{answer:?}"));
-    }
+    until("the other broker knows that", async || cluster.client.partition(1, topics[0], 0).await.is_err()).await
+}
+
+async fn check_creation(
+    run: &Run,
+    cluster: &Cluster<'_>,
+    name: &str,
+    expected: Result<(), &str>,
+) -> Result<(), Failure> {
+    let topic = CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(2);
+    let creation = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
+    let response = cluster.client.ask_controller(1, &creation, 5).await.map_err(Failure::failed)?;
+    let answer = response.topics.iter().try_for_each(|it| accepted(it.error_code));
+    let holds = answer == expected.map_err(str::to_owned);
+    run.check(&format!("the creation of {name} gets {expected:?}"), holds, format_args!("{answer:?}"));
+    Ok(())
+}
+
+async fn check_names_are_kept(run: &Run, cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+    check_creation(run, cluster, TOPICS[0], Err("TopicAlreadyExists")).await?;
+    check_creation(run, cluster, "other", Ok(())).await?;
     until("a broker has written the other one into ZooKeeper", async || {
         cluster.client.ask_for_topic(1, TOPICS[1]).await.is_ok() && cluster.zookeeper.has(&path::topic(TOPICS[1])).await
     })

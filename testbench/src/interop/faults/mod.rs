@@ -99,6 +99,13 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "locked-partition", labels: &[], run: |run| Box::pin(locked_partition::run(run)) },
     Scenario { name: "recreated-topic", labels: &[], run: |run| Box::pin(recreated_topic::run(run)) },
     Scenario { name: "lagging-deletion", labels: &[], run: |run| Box::pin(lagging_deletion::run(run)) },
+    Scenario { name: "busy-deletion", labels: &[], run: |run| Box::pin(lagging_deletion::run_with_busy_leader(run)) },
+    Scenario { name: "unsent-deletion", labels: &[], run: |run| Box::pin(lagging_deletion::run_with_restart(run)) },
+    Scenario {
+        name: "fenced-deletion",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_lost_session(run)),
+    },
     Scenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },
     Scenario { name: "user-deleted-later", labels: &[], run: |run| Box::pin(deleted_user::run_after_hand_over(run)) },
     Scenario { name: "regranted-right", labels: &[], run: |run| Box::pin(regranted_right::run(run)) },
